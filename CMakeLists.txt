@@ -307,7 +307,7 @@ target_compile_options(sim_tests PRIVATE -O1) # it runs for long, with whatever 
 
 # The parts of the server's probes that need no PostgreSQL.
 file(GLOB probes_tests_sources CONFIGURE_DEPENDS src/server/probes/tests/*.cpp)
-foreach(part connection_probes flush_meter listen_overflows postmaster_watch process_state requirements sockets storage)
+foreach(part connection_probes flush_meter listen_overflows postmaster_watch process_state schema_comparison sockets storage)
   list(APPEND probes_tests_sources src/server/probes/${part}.cpp)
 endforeach()
 add_executable(probes_tests ${probes_tests_sources})

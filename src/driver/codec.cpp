@@ -105,6 +105,10 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_failed_database(own.failed_database);
     out.set_checkpoint_redo(raw(own.checkpoint_redo));
     out.set_successor(raw(own.successor));
+    out.set_tries_schema(own.schema.has_value());
+    if (own.schema)
+        for (const SchemaResult &result : *own.schema)
+            out.add_schema_results(std::uint64_t{result.key} << 32 | result.outcome);
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
@@ -146,6 +150,11 @@ bool get(const wire::Outside &in, Outside &out) {
     out.failed_database = in.failed_database();
     out.checkpoint_redo = static_cast<Lsn>(in.checkpoint_redo());
     out.successor = static_cast<NodeId>(in.successor());
+    if (in.tries_schema())
+        out.schema.emplace();
+    for (const std::uint64_t result : in.schema_results())
+        if (out.schema && out.schema->size() < schema_results_max)
+            out.schema->push_back({static_cast<std::uint32_t>(result >> 32), static_cast<std::uint32_t>(result)});
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
         out.switchover->ends_lock_holders = switchover.ends_lock_holders();

@@ -15,6 +15,19 @@ namespace pg_ha {
 
 inline constexpr std::size_t requirements_bytes_max = 2047;
 
+// What has become of a member's trial of one requirement (server/probes/schema_comparison.hpp).
+struct SchemaResult {
+    std::uint32_t key;
+
+    // One of the constants below, an encoded SQLSTATE, or the checksum of a collation's version.
+    std::uint32_t outcome;
+
+    auto operator<=>(const SchemaResult &) const = default;
+};
+inline constexpr std::uint32_t outcome_passed = 0;
+inline constexpr std::uint32_t outcome_unfinished = 1U << 31; // the process has crashed or hung
+inline constexpr std::size_t schema_results_max = 256;
+
 inline constexpr std::size_t relayed_refusal_bytes_max = 400;
 
 // A standby's request for a switchover, or the primary's answer (server/node/switchover_relay.hpp).
@@ -56,7 +69,7 @@ struct Outside {
     std::optional<std::vector<OuterSlot>> slots; // of a member that writes; nothing: not known
     std::uint16_t http_port = 0;                 // 0: it has none
 
-    // Primary only: the extensions and locales that its databases use (server/probes/requirements.hpp).
+    // Primary only, for standbys of release 1.5: the extensions and locales that its databases use and its host has.
     std::optional<std::string> requirements{};
 
     ResourceReport resources{};
@@ -80,6 +93,9 @@ struct Outside {
 
     // Primary only: the standby that shall prepare for a switchover (server/session/switchover_checkpoints.hpp).
     NodeId successor = NodeId::none;
+
+    // Its failed requirements, and those that have failed elsewhere and pass here. A release before 1.6 sends nothing.
+    std::optional<std::vector<SchemaResult>> schema{};
 
     bool operator==(const Outside &) const = default;
 };

@@ -88,6 +88,7 @@ struct {
     needs_fmgr_hook_type function_lookup;
     fmgr_hook_type function_call;
     RmgrData xlog;
+    RmgrData transaction;
     RmgrData tablespace;
 } previous;
 
@@ -234,7 +235,7 @@ constexpr std::array<UtilityWrapper, 9> utility_wrappers = {
     before_routed_access(access, catalog, object);
     if (is_call)
         gate_function(object); // after the line above, so that a session waits for a drain first
-    note_catalog_change(access, catalog, object);
+    wait_for_scanner(access, catalog, object);
     config::before_drop(access, catalog, object);
 }
 
@@ -302,6 +303,11 @@ void on_xlog_record(XLogReaderState *record) {
     redo_reservations(record);
 }
 
+void on_transaction_record(XLogReaderState *record) {
+    previous.transaction.rm_redo(record);
+    request_scan_after_replay(record); // once the commit is visible
+}
+
 void on_tablespace_record(XLogReaderState *record) {
     wait_before_tablespace_record(record);
     previous.tablespace.rm_redo(record);
@@ -337,6 +343,8 @@ void install_hooks() {
     RmgrTable[RM_XLOG_ID].rm_startup = on_start_of_replay;
     RmgrTable[RM_XLOG_ID].rm_redo = on_xlog_record;
     RmgrTable[RM_XLOG_ID].rm_cleanup = on_end_of_replay;
+    previous.transaction = RmgrTable[RM_XACT_ID];
+    RmgrTable[RM_XACT_ID].rm_redo = on_transaction_record;
     previous.tablespace = RmgrTable[RM_TBLSPC_ID];
     RmgrTable[RM_TBLSPC_ID].rm_redo = on_tablespace_record;
 }

@@ -143,10 +143,10 @@ expect('rome', 'missing_extension', 'lacks the extension "citext"');
 # What the primary lacks, too, is no defect of any member.
 $changed = time;
 $cluster->sql('london', "CREATE COLLATION regional (locale = '$locale')");
-$cluster->hide_extension('london', 'citext');
+$cluster->hide_extension($_, 'citext') for qw(london paris);
 expect('rome', 'missing_locale', $locale);
 $changed = time;
-$cluster->restore_files('rome');
+$cluster->restore_files($_) for $cluster->names;
 expect('rome', '');
 
 # ---- the logs ----

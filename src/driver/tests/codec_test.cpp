@@ -445,6 +445,11 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         needs.requirements = std::string(size, 'e');
         EXPECT_EQ(heard(needs).requirements, size <= requirements_bytes_max ? needs.requirements : std::nullopt);
     }
+    for (const std::size_t count : {std::size_t{0}, schema_results_max, schema_results_max + 1}) {
+        Outside tried;
+        tried.schema.emplace(count, SchemaResult{0xF0000001, outcome_unfinished});
+        EXPECT_EQ(heard(tried).schema, std::vector(std::min(count, schema_results_max), SchemaResult{0xF0000001, outcome_unfinished}));
+    }
     Outside checked;
     checked.readiness = {{london}, {0, 1, 65535}, 7, true};
     EXPECT_EQ(heard(checked).readiness, checked.readiness);

@@ -35,7 +35,6 @@ extern "C" {
 
 #include <cstdio>
 #include <signal.h>
-#include <sys/mman.h>
 #include <sys/wait.h>
 #include <system_error>
 #include <unistd.h>
@@ -48,23 +47,6 @@ constexpr long retry_ms = 1000;
 constexpr long restart_pause_us = 100000;
 
 // ---- the child -----------------------------------------------------------------------------------
-
-// Whatever happens to this process from here on, the database's memory stays as it is.
-void make_shared_memory_read_only() {
-#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY // elsewhere PostgreSQL reads such a number by exchanging it
-    std::unique_ptr<std::FILE, int (*)(std::FILE *)> maps(std::fopen("/proc/self/maps", "r"), std::fclose);
-    const auto wanted = reinterpret_cast<unsigned long>(shared);
-    char line[512];
-    unsigned long from = 0, to = 0;
-    while (maps && std::fgets(line, sizeof(line), maps.get()) != nullptr)
-        if (std::sscanf(line, "%lx-%lx", &from, &to) == 2 && from <= wanted && wanted < to) {
-            if (mprotect(reinterpret_cast<void *>(from), to - from, PROT_READ) == 0)
-                return;
-            break;
-        }
-    throw std::system_error(errno, std::generic_category(), "could not protect shared memory");
-#endif
-}
 
 [[noreturn]] void run_child(HttpServer &server, pid_t worker) {
     forget_parent(worker); // from then on serve_http() deals with SIGTERM

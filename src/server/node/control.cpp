@@ -14,7 +14,9 @@
 #include "shared/shmem.hpp"
 #include "shared/events.hpp"
 #include "local_state.hpp"
+#include "probes/catalog_scan.hpp"
 #include "snapshot.hpp"
+#include "startup_process.hpp"
 #include "shared/stream_error.hpp"
 #include "shared/verification.hpp"
 #include "shared/watermark.hpp"
@@ -40,6 +42,8 @@ LocalState ServerControl::look() const {
 Sampled ServerControl::sample() {
     publish_outside(prober_);
     const LocalState local = look();
+    if (local.in_recovery && replay_waits_for_sessions())
+        interrupt_catalog_scan();
     // Missing WAL is the subject of missing_wal.cpp.
     const bool refused = local.in_recovery && !local.streaming && pg_atomic_read_u32(&shared->stream_lacks_wal) == 0;
     return {local,

@@ -75,8 +75,7 @@ void publish_outside(const Prober &prober) {
     pg_read_barrier();
     seen.archived.lsn = static_cast<Lsn>(pg_atomic_read_u64(&shared->archived_lsn));
     seen.http_port = static_cast<std::uint16_t>(guc_http_port);
-    if (!RecoveryInProgress())
-        seen.requirements = prober.requirements_met();
+    prober.schema().tell(seen, RecoveryInProgress());
     seen.reserves_transactions = guc_reclaim_timeout_ms > 0;
     if (LoginNames login; !RecoveryInProgress() && read_suspected_login(&login)) {
         seen.failed_role = login.role;

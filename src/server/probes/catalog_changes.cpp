@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Runs in sessions: a commit that has changed an extension, a collation or a database requests a new catalog scan.
+// Runs in sessions and in the startup process: a commit that may have changed a requirement requests a new catalog
+// scan. Its cache invalidations show that, on a primary and on a standby alike.
 #include "catalog_scan.hpp"
 
 #include "shared/shmem.hpp"
@@ -8,13 +9,16 @@
 extern "C" {
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
-#include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
-#include "catalog/pg_extension.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "storage/sinval.h"
+#include "utils/syscache.h"
 }
+
+#include <algorithm>
+#include <csignal>
 
 namespace pg_ha {
 
@@ -22,41 +26,58 @@ namespace {
 
 constexpr int scanner_wait_ms = 5000;
 
-uint64 databases_changed_here = 0;
+// A catalog without a cache, such as pg_depend or pg_db_role_setting, invalidates the snapshot instead.
+bool may_change_requirement(const SharedInvalidationMessage &message) {
+    const int id = message.id;
+    return id == SHAREDINVALSNAPSHOT_ID || id == PROCOID || id == COLLOID || id == TSDICTOID || id == FOREIGNTABLEREL ||
+           id == DATABASEOID;
+}
+
+const PGPROC *find_scanner() { return BackendPidGetProc(static_cast<int>(pg_atomic_read_u32(&shared->scanner.pid))); }
+
+} // namespace
 
 // DROP DATABASE WITH (FORCE) fails for a role that may not terminate the scanner, so it waits for it instead.
 // It holds the database's lock by now, which keeps a new scanner out.
-void wait_for_scanner(Oid database) {
+[[gnu::hot]] void wait_for_scanner(ObjectAccessType access, Oid catalog, Oid object) {
+    if (catalog != DatabaseRelationId || access != OAT_DROP)
+        return;
     for (int waited = 0; waited < scanner_wait_ms; waited++) {
-        const PGPROC *scanner = BackendPidGetProc(static_cast<int>(pg_atomic_read_u32(&shared->scanner_pid)));
-        if (scanner == nullptr || scanner->databaseId != database)
+        const PGPROC *scanner = find_scanner();
+        if (scanner == nullptr || scanner->databaseId != object)
             return;
         CHECK_FOR_INTERRUPTS();
         pg_usleep(1000);
     }
 }
 
-} // namespace
-
-[[gnu::hot]] void note_catalog_change(ObjectAccessType access, Oid catalog, Oid object) {
-    if (access != OAT_POST_CREATE && access != OAT_POST_ALTER && access != OAT_DROP)
-        return;
-    if (catalog == ExtensionRelationId || catalog == CollationRelationId)
-        databases_changed_here |= database_bit(MyDatabaseId);
-    if (catalog == DatabaseRelationId)
-        databases_changed_here |= database_bit(object);
-    if (catalog == DatabaseRelationId && access == OAT_DROP)
-        wait_for_scanner(object);
+// Nothing may allocate memory after the commit, so the messages are read before it.
+[[gnu::hot]] void request_scan_at_commit(XactEvent event) {
+    static bool has_changed = false;
+    if (event == XACT_EVENT_PRE_COMMIT) {
+        SharedInvalidationMessage *messages = nullptr;
+        bool changes_init_file = false;
+        const int count = xactGetCommittedInvalidationMessages(&messages, &changes_init_file);
+        has_changed = std::any_of(messages, messages + count, may_change_requirement);
+    } else if (event == XACT_EVENT_COMMIT && has_changed) {
+        pg_atomic_fetch_or_u64(&shared->databases_changed, database_bit(MyDatabaseId));
+    }
 }
 
-// After a rollback the request stays, and costs one needless scan.
-[[gnu::hot]] void request_scan_at_commit(XactEvent event) {
-    if (event != XACT_EVENT_COMMIT || databases_changed_here == 0)
+void request_scan_after_replay(XLogReaderState *record) {
+    const uint8 info = XLogRecGetInfo(record);
+    if ((info & XLOG_XACT_OPMASK) != XLOG_XACT_COMMIT && (info & XLOG_XACT_OPMASK) != XLOG_XACT_COMMIT_PREPARED)
         return;
-    pg_atomic_fetch_or_u64(&shared->databases_changed, databases_changed_here);
-    databases_changed_here = 0;
-    if (Latch *latch = shared->manager_latch)
-        SetLatch(latch);
+    xl_xact_parsed_commit commit;
+    ParseCommitRecord(info, reinterpret_cast<xl_xact_commit *>(XLogRecGetData(record)), &commit);
+    if (std::any_of(commit.msgs, commit.msgs + commit.nmsgs, may_change_requirement))
+        pg_atomic_fetch_or_u64(&shared->databases_changed, database_bit(commit.dbId));
+}
+
+// It takes no lock, because the node worker must not wait.
+void interrupt_catalog_scan() {
+    if (const uint32 pid = pg_atomic_read_u32(&shared->scanner.pid); pid != 0 && shared->scanner.reads_catalogs)
+        kill(static_cast<pid_t>(pid), SIGTERM);
 }
 
 } // namespace pg_ha

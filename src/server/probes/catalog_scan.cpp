@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The manager worker has no database, so it starts a scanner for one database at a time and merges the results.
+// The manager worker has no database, so it starts one scanner at a time. A scanner either lists the requirements of
+// one database, or tries those of all databases.
 //
-// A database is scanned after a promotion, after DDL that catalog_changes.cpp reports, and every few minutes. The
-// periodic scan finds what that file does not see: a single C function, a new column, a prepared transaction.
+// A database is scanned after the start, and after DDL that catalog_changes.cpp reports. A rare periodic scan finds
+// the DDL of a primary's prepared transactions. Only the trial is frequent, and it reads no catalog.
 #include "catalog_scan.hpp"
 
 #include "catalog_reader.hpp"
-#include "requirements.hpp"
-#include "shared/entry.hpp"
 
 extern "C" {
 #include "access/xlog.h"
+#include "catalog/pg_database.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
+#include "utils/timestamp.h"
 }
 
 #include <algorithm>
@@ -23,56 +24,57 @@ namespace pg_ha {
 
 namespace {
 
-// The first commits after a promotion get the host to themselves, and a series of statements causes one scan.
+// A series of statements causes one scan. Sessions do not wake the manager worker, so this is also its tick.
 constexpr Duration scan_delay = std::chrono::milliseconds(500);
 constexpr Duration scan_retry = std::chrono::seconds(2);
-constexpr Duration rescan_interval_min = std::chrono::minutes(5);
-constexpr Duration rescan_interval_per_database = std::chrono::minutes(1);
-constexpr int retry_doublings_max = 15;
+constexpr Duration rescan_interval_per_database = std::chrono::minutes(5);
+constexpr int retry_doublings_max = 7;
+
+constexpr Duration trial_interval = std::chrono::seconds(10);
+constexpr Duration trial_after_reload = std::chrono::seconds(3); // a failover causes reloads, and is over by then
+
+// Periodic trials use at most 0.2% of a core, and scans that find no change 1%.
+constexpr int trial_pause_factor = 500;
+constexpr int scan_pause_factor = 100;
 
 struct DatabaseScan {
-    std::string requirements;
+    Requirements requirements;
     Instant due{};
+    Instant not_before{};
     int failures = 0;
 };
 
 struct CatalogScans {
     std::map<Oid, DatabaseScan> databases;
-    RequirementList locales = {};
-    uint64 changed = ~uint64{0}; // the database_bit() of each database that needs a scan
-    bool first_pass_done = false;
-    Instant next_step = never;
-
-    // The running scanner, its database, and the version of its result before it started.
+    Requirements locales, settings; // from shared catalogs
+    uint64 changed = ~uint64{0};    // the database_bit() of each database that needs a scan
+    Instant next_step{};
+    Instant trial_due = never;
+    uint64 trial_started_ns = 0;
+    TimestampTz reloaded_at = 0;
     BackgroundWorkerHandle *scanner = nullptr;
-    Oid scanning = InvalidOid;
-    uint32 result_version = 0;
 };
 CatalogScans scans;
 
-// Runs C++ code from plain code. It can fail only for lack of memory, and then the manager worker starts again.
-template <class Body> void run_or_raise(const Body &body) {
-    const Failure failure = run_cpp(body);
-    if (failure.failed)
-        ereport(ERROR, (errmsg("pg_ha: could not list the extensions in use: %s", failure.text)));
-}
-
 // Returns false if pg_database is locked.
 bool refresh_databases(Instant now) {
-    RequirementList locales = {};
+    static Requirements locales;
+    locales.clear();
     List *listed = read_databases(locales);
     if (listed == NIL)
         return false;
-    memcpy(scans.locales, locales, sizeof(locales));
     run_or_raise([listed, now] {
         std::map<Oid, DatabaseScan> current;
         for (int i = 0; i < list_length(listed); i++) {
             const Oid oid = list_nth_oid(listed, i);
             DatabaseScan &database = current[oid] = std::move(scans.databases[oid]);
             if ((scans.changed & database_bit(oid)) != 0)
-                database.due = std::min(database.due, now);
+                database.due = std::min(database.due, std::max(now, database.not_before));
         }
+        if (locales != scans.locales || current.size() != scans.databases.size())
+            scans.trial_due = std::min(scans.trial_due, now);
         scans.databases = std::move(current);
+        scans.locales = locales;
     });
     list_free(listed);
     scans.changed = 0;
@@ -80,79 +82,104 @@ bool refresh_databases(Instant now) {
 }
 
 // Returns false if no worker slot is free.
-bool start_scanner(Oid database) {
+bool start_scanner(Oid database, bool is_trial) {
     BackgroundWorker worker = {};
     strlcpy(worker.bgw_name, "pg_ha scanner", BGW_MAXLEN);
     strlcpy(worker.bgw_type, "pg_ha scanner", BGW_MAXLEN);
     strlcpy(worker.bgw_library_name, "pg_ha", BGW_MAXLEN);
     strlcpy(worker.bgw_function_name, "pg_ha_scanner_main", BGW_MAXLEN);
     worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-    worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
+    worker.bgw_start_time = BgWorkerStart_ConsistentState;
     worker.bgw_restart_time = BGW_NEVER_RESTART;
-    worker.bgw_main_arg = ObjectIdGetDatum(database);
     worker.bgw_notify_pid = MyProcPid;
-    scans.scanning = database;
-    scans.result_version = shared->scanned_database.version();
+    shared->scanner.database = database;
+    shared->scanner.is_trial = is_trial;
+    shared->scanner.cpu_ns = 0;
     return RegisterDynamicBackgroundWorker(&worker, &scans.scanner);
 }
 
-// A scanner that fails has logged an error, so the next attempt comes ever later.
-void collect_scan(Instant now) {
+// A dictionary needs the default locale of some database. All else can be tried when none accepts a connection.
+bool start_trial() {
+    const auto usable = std::ranges::find_if(
+        scans.databases, [](const auto &entry) { return entry.first != Template1DbOid && entry.second.failures == 0; });
+    const Oid database = usable != scans.databases.end() ? usable->first : InvalidOid;
+    run_or_raise([database] {
+        Requirements all = scans.locales;
+        all.insert(scans.settings.begin(), scans.settings.end());
+        for (const auto &[oid, scan] : scans.databases)
+            all.insert(scan.requirements.begin(), scan.requirements.end());
+        if (database == InvalidOid)
+            std::erase_if(all, [](const std::string &line) { return Requirement{line[0]} == Requirement::dictionary; });
+        post_requirements(all);
+    });
+    scans.trial_started_ns = boot_now_ns();
+    return start_scanner(database, true);
+}
+
+void collect_requirements(DatabaseScan &database, Duration cpu_time, Instant now) {
+    Requirements own, settings;
+    for (const std::string &line : lines_of(shared->scanner.list.data())) {
+        const auto kind = Requirement{line[0]};
+        (kind == Requirement::setting || kind == Requirement::preloading ? settings : own).insert(line);
+    }
+    const auto count = static_cast<int64>(scans.databases.size());
+    const bool has_changed = own != database.requirements || settings != scans.settings;
+    if (has_changed)
+        scans.trial_due = std::min(scans.trial_due, now);
+    scans.settings = std::move(settings);
+    database = {std::move(own), now + rescan_interval_per_database * count,
+                has_changed ? now : now + cpu_time * scan_pause_factor * count};
+}
+
+// A scanner that fails has usually logged an error, so its database is scanned ever later, and gets no trial meanwhile.
+void collect_job(Instant now) {
     pfree(scans.scanner);
     scans.scanner = nullptr;
-    run_or_raise([now] {
-        DatabaseScan &database = scans.databases[scans.scanning];
-        ScannedDatabase result;
-        const uint32 version = shared->scanned_database.read(&result);
-        if (version == 0 || version == scans.result_version || result.database != scans.scanning) {
-            database.due = now + scan_retry * (1 << std::min(database.failures++, retry_doublings_max));
-            return;
-        }
-        const Duration interval = rescan_interval_per_database * static_cast<int64>(scans.databases.size());
-        database = {result.requirements, now + std::max(interval, rescan_interval_min)};
-    });
+    const ScannerJob &job = shared->scanner;
+    const Duration cpu_time = std::chrono::nanoseconds(job.cpu_ns);
+    const auto database = scans.databases.find(job.database);
+    const bool is_listed = database != scans.databases.end();
+    if (job.is_trial)
+        scans.trial_due = now + std::max(trial_interval, cpu_time * trial_pause_factor);
+    if (is_listed && job.cpu_ns == 0) {
+        database->second.due = now + scan_retry * (1 << std::min(database->second.failures++, retry_doublings_max));
+        scans.trial_due = job.is_trial ? now + scan_retry : scans.trial_due;
+    } else if (is_listed && !job.is_trial) {
+        run_or_raise([&] { collect_requirements(database->second, cpu_time, now); });
+    }
 }
 
-void publish_requirements() {
-    RequirementList list = {};
-    add_requirements(list, scans.locales);
-    for (const auto &[oid, database] : scans.databases)
-        add_requirements(list, database.requirements);
-    shared->requirements.write(list);
-}
-
-// Returns the time of the next step. Until the first pass is done, the previous primary's list stays in use.
-Instant scan_step(Instant now, bool after_scan) {
-    if (!lease_holds() || ((!after_scan || scans.changed != 0) && !refresh_databases(now)))
+// Returns the time of the next step. A new database is due before the trial.
+Instant scan_step(Instant now) {
+    if ((!RecoveryInProgress() && !lease_holds()) || (scans.changed != 0 && !refresh_databases(now)))
         return now + scan_retry;
     const auto next = std::ranges::min_element(scans.databases, {}, [](const auto &entry) { return entry.second.due; });
-    const bool is_due = next->second.due <= now;
-    const bool started = is_due && start_scanner(next->first);
-    scans.first_pass_done = scans.first_pass_done || !started;
-    if (scans.first_pass_done)
-        publish_requirements();
-    return is_due ? now + scan_retry : next->second.due;
+    if (std::min(scans.trial_due, next->second.due) > now)
+        return now + scan_delay;
+    const bool started = scans.trial_due < next->second.due ? start_trial() : start_scanner(next->first, false);
+    return started ? now : now + scan_retry;
 }
 
 } // namespace
 
 long scan_catalogs() {
-    if (RecoveryInProgress() || pg_atomic_read_u32(&shared->armed) == 0)
+    if (pg_atomic_read_u32(&shared->armed) == 0)
         return idle_ms;
     const Instant now{std::chrono::nanoseconds(boot_now_ns())};
-    scans.changed |= pg_atomic_exchange_u64(&shared->databases_changed, 0);
-    if (scans.changed != 0)
-        scans.next_step = std::min(scans.next_step, now + scan_delay);
 
-    // The postmaster sets this worker's latch when the scanner has exited.
-    const bool after_scan = scans.scanner != nullptr;
-    if (pid_t pid = 0; after_scan && GetBackgroundWorkerPid(scans.scanner, &pid) != BGWH_STOPPED)
-        return idle_ms;
-    if (after_scan)
-        collect_scan(now);
-    if (after_scan || now >= scans.next_step)
-        scans.next_step = scan_step(now, after_scan);
-    return std::min<long>(std::chrono::ceil<std::chrono::milliseconds>(scans.next_step - now).count(), idle_ms);
+    // The postmaster sets this worker's latch when the scanner has exited. That of a previous manager may still run.
+    if (pid_t pid = 0; scans.scanner != nullptr && GetBackgroundWorkerPid(scans.scanner, &pid) == BGWH_STOPPED)
+        collect_job(now);
+    if (scans.scanner == nullptr && pg_atomic_read_u32(&shared->scanner.pid) == 0 && now >= scans.next_step) {
+        scans.changed |= pg_atomic_exchange_u64(&shared->databases_changed, 0);
+        if (scans.reloaded_at != PgReloadTime)
+            scans.trial_due = std::min(scans.trial_due, now + trial_after_reload);
+        scans.reloaded_at = PgReloadTime;
+        if (pg_atomic_read_u64(&shared->trial_wanted_ns) >= scans.trial_started_ns)
+            scans.trial_due = std::min(scans.trial_due, now);
+        scans.next_step = scan_step(now);
+    }
+    return std::chrono::ceil<std::chrono::milliseconds>(scan_delay).count();
 }
 
 } // namespace pg_ha

@@ -1,15 +1,21 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Finds out on the primary which extensions, libraries and locales the databases use.
+// The schema check (docs/health.md): each member lists the requirements in its own catalogs, and tries them.
 #pragma once
 
 #include "shared/hook_arguments.hpp"
 
+struct XLogReaderState;
+
 namespace pg_ha {
 
-// For hooks.cpp: sessions report the DDL that may change the result.
-void note_catalog_change(ObjectAccessType access, Oid catalog, Oid object);
+// For hooks.cpp.
+void wait_for_scanner(ObjectAccessType access, Oid catalog, Oid object);
 void request_scan_at_commit(XactEvent event);
+void request_scan_after_replay(XLogReaderState *record);
+
+// For the node worker, while WAL replay waits for a session: ends the scanner if it could be that session.
+void interrupt_catalog_scan();
 
 // One step of the manager worker. Returns how many milliseconds may pass until the next one.
 long scan_catalogs();

@@ -2,7 +2,6 @@
 #include "file_probes.hpp"
 
 #include "process_state.hpp"
-#include "requirements.hpp"
 #include "shared/child.hpp"
 #include "shared/entry.hpp"
 #include "shared/shmem.hpp"
@@ -14,7 +13,6 @@ extern "C" {
 #include "common/relpath.h"
 #include "miscadmin.h"
 #include "storage/pg_shmem.h"
-#include "utils/guc.h"
 #include "utils/ps_status.h"
 }
 
@@ -31,12 +29,6 @@ namespace pg_ha {
 
 // Memory that only the node worker and this child share.
 struct FileProbeExchange {
-    struct Request {
-        RequirementList requirements;
-        char library_path[MAXPGPATH];
-        char control_path[MAXPGPATH];
-    };
-
     // One for each kind of defect is enough for the verdict.
     struct Findings {
         int count;
@@ -48,12 +40,8 @@ struct FileProbeExchange {
         Findings storage;
         bool data_directory_fails;
         std::uint32_t flushed_in_stall;
-        Findings software;
-        bool requirements_checked;
-        RequirementList requirements_met;
     };
 
-    Versioned<Request> request; // Writer: node worker
     Versioned<Results> results; // Writer: child
     Versioned<Text> access;     // The place that the child is accessing, or empty. Writer: child
 
@@ -64,13 +52,6 @@ struct FileProbeExchange {
 namespace {
 
 constexpr auto storage_interval = std::chrono::milliseconds(800);
-constexpr unsigned rounds_per_requirement_check = 2;
-
-#ifdef USE_ICU
-constexpr bool built_with_icu = true;
-#else
-constexpr bool built_with_icu = false;
-#endif
 
 FileProbeExchange::Findings pack_findings(const std::vector<Finding> &findings) {
     FileProbeExchange::Findings packed = {};
@@ -98,28 +79,13 @@ std::vector<Finding> unpack_findings(const FileProbeExchange::Findings &packed) 
         strlcpy(text, place.c_str(), sizeof(text));
         exchange.access.write(text);
     };
-    char share_directory[MAXPGPATH];
-    get_share_path(my_exec_path, share_directory);
     StorageProbe storage({".", TABLESPACE_VERSION_DIRECTORY, static_cast<std::uint64_t>(wal_segment_size)});
-    RequirementChecker checker;
-    FileProbeExchange::Request request = {};
     FileProbeExchange::Results results = {};
-    std::uint32_t checked_version = 0;
-    for (unsigned round = 0;; round++) {
+    for (;;) {
         results.flushed_in_stall = exchange.stall;
         results.storage = pack_findings(storage.run(entering, results.flushed_in_stall != 0));
         results.data_directory_fails = storage.data_directory_fails();
         entering("");
-        const std::uint32_t version = exchange.request.read(&request);
-        if (version != 0 && (version != checked_version || round % rounds_per_requirement_check == 0)) {
-            const Installation installation = {pkglib_path, share_directory, request.library_path, request.control_path,
-                                               built_with_icu};
-            const RequirementCheck check = checker.check(request.requirements, installation);
-            results.software = pack_findings(check.findings);
-            results.requirements_checked = true;
-            strlcpy(results.requirements_met, check.present.c_str(), sizeof(results.requirements_met));
-            checked_version = version;
-        }
         exchange.results.write(results);
         std::this_thread::sleep_for(storage_interval);
     }
@@ -133,12 +99,6 @@ std::vector<Finding> unpack_findings(const FileProbeExchange::Findings &packed) 
     init_ps_display("pg_ha probes");
     (void)run_cpp([&exchange] { probe_files_forever(exchange); });
     _exit(0);
-}
-
-// Raises nothing, because the setting may be missing and no privilege is checked.
-const char *search_path_setting(const char *name) {
-    const char *value = GetConfigOption(name, true, false);
-    return value != nullptr ? value : "";
 }
 
 } // namespace
@@ -165,30 +125,14 @@ FileProbes::~FileProbes() {
     munmap(exchange_, sizeof(FileProbeExchange));
 }
 
-bool FileProbes::update(const std::optional<std::string> &requirements, Duration elapsed) {
+bool FileProbes::update(Duration elapsed) {
     if (waitpid(child_, nullptr, WNOHANG) != 0) {
         child_ = 0;
         return false;
     }
-    if (requirements)
-        send_request(*requirements);
     collect_results();
     watch_disk_access(elapsed);
     return true;
-}
-
-void FileProbes::send_request(const std::string &requirements) {
-    const char *library_path = search_path_setting("dynamic_library_path");
-    const char *control_path = search_path_setting("extension_control_path");
-    std::string text = requirements + '\0' + library_path + '\0' + control_path;
-    if (text == request_)
-        return;
-    request_ = std::move(text);
-    FileProbeExchange::Request request = {};
-    strlcpy(request.requirements, requirements.c_str(), sizeof(request.requirements));
-    strlcpy(request.library_path, library_path, sizeof(request.library_path));
-    strlcpy(request.control_path, control_path, sizeof(request.control_path));
-    exchange_->request.write(request);
 }
 
 // An odd version means that the child is writing. A read would wait for it.
@@ -201,9 +145,6 @@ void FileProbes::collect_results() {
     storage_findings_ = unpack_findings(results.storage);
     data_directory_fails_ = results.data_directory_fails;
     flushed_in_stall_ = results.flushed_in_stall;
-    missing_software_ = unpack_findings(results.software);
-    if (results.requirements_checked)
-        requirements_met_ = results.requirements_met;
 }
 
 void FileProbes::watch_disk_access(Duration elapsed) {

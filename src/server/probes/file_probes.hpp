@@ -21,8 +21,8 @@ public:
     FileProbes(const FileProbes &) = delete;
     FileProbes &operator=(const FileProbes &) = delete;
 
-    // Passes on the list of requirements, and collects the results. Returns false if the child has ended.
-    bool update(const std::optional<std::string> &requirements, Duration elapsed);
+    // Collects the results. Returns false if the child has ended.
+    bool update(Duration elapsed);
 
     // For a standby: the child flushes its writes for as long as the primary's disk stalls.
     void test_flushes(bool primary_stalls);
@@ -33,19 +33,13 @@ public:
 
     std::vector<Finding> storage_findings() const;
     bool data_directory_fails() const;
-    const std::vector<Finding> &missing_software() const { return missing_software_; }
-
-    // The requirements that this host meets. Nothing until the child has checked a list.
-    const std::optional<std::string> &requirements_met() const { return requirements_met_; }
 
 private:
-    void send_request(const std::string &requirements);
     void collect_results();
     void watch_disk_access(Duration elapsed);
 
     FileProbeExchange *exchange_;
     pid_t child_ = 0;
-    std::string request_;
     std::uint32_t results_version_ = 0;
     std::uint32_t access_version_ = 0;
     std::string place_; // that the child is accessing, if any
@@ -54,8 +48,6 @@ private:
     std::uint32_t flushed_in_stall_ = 0;
     std::vector<Finding> storage_findings_;
     bool data_directory_fails_ = false;
-    std::vector<Finding> missing_software_;
-    std::optional<std::string> requirements_met_;
 };
 
 // A write that takes longer is reported as disk_hangs.

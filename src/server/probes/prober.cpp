@@ -24,8 +24,6 @@ namespace pg_ha {
 
 namespace {
 
-static_assert(sizeof(RequirementList) == requirements_bytes_max + 1);
-
 constexpr Duration restart_delay = std::chrono::seconds(2);
 
 // A longer gap between two updates may be a pause of the whole host, which must not count against a disk.
@@ -67,10 +65,10 @@ void Prober::update(const Status &status, bool stopping) {
         guc_address_probes ? choose_probe_targets(status.members) : std::vector<ProbeTarget>{};
     addresses_.remove_if([&](const AddressEntry &entry) { return std::ranges::count(targets, entry.target) == 0; });
     overflows_.update(now);
-    update_requirements(status);
+    compare_schema(status);
     if (const Outside said = outside_board().said_by(status.primary); RecoveryInProgress() && !said.failed_role.empty())
         suspect_login(said.failed_role.c_str(), said.failed_database.c_str());
-    if (files_ && !files_->update(requirements_, elapsed)) {
+    if (files_ && !files_->update(elapsed)) {
         files_.reset();
         retry_at_ = now + restart_delay;
     }
@@ -97,18 +95,23 @@ void Prober::start_missing_probes(const std::vector<ProbeTarget> &targets) {
             addresses_.emplace_back(target);
 }
 
-void Prober::update_requirements(const Status &status) {
-    if (RecoveryInProgress()) {
-        if (std::optional<std::string> list = outside_board().said_by(status.primary).requirements)
-            requirements_ = std::move(list);
-        return;
+void Prober::compare_schema(const Status &status) {
+    static SchemaReport report;
+    const std::uint32_t version = shared->schema.version();
+    if (version != schema_version_ && version % 2 == 0 && shared->schema.read(&report) != 0) {
+        schema_version_ = version;
+        schema_.take_report(report);
     }
-    RequirementList list;
-    const std::uint32_t version = shared->requirements.version();
-    if (version == requirements_version_ || version % 2 != 0 || shared->requirements.read(&list) == 0)
-        return;
-    requirements_version_ = version;
-    requirements_ = list;
+    if (RecoveryInProgress()) {
+        schema_.hear_primary(outside_board().said_by(status.primary), boot_now_ns());
+    } else {
+        std::vector<Outside> standbys;
+        for (const MemberStatus &row : status.members)
+            if (!row.self)
+                standbys.push_back(outside_board().said_by(row.member.id));
+        schema_.hear_standbys(standbys, boot_now_ns());
+    }
+    pg_atomic_write_u64(&shared->trial_wanted_ns, schema_.heard_ns());
 }
 
 Probes Prober::results(bool standby) const {
@@ -116,9 +119,8 @@ Probes Prober::results(bool standby) const {
     if (files_) {
         probes.findings = files_->storage_findings();
         probes.data_directory_fails = files_->data_directory_fails();
-        if (standby)
-            std::ranges::copy(files_->missing_software(), std::back_inserter(probes.findings));
     }
+    std::ranges::copy(schema_.findings(standby), std::back_inserter(probes.findings));
     if (standby)
         probes.flush_unproven = !files_ || !files_->has_flushed();
     else
@@ -142,10 +144,6 @@ Probes Prober::results(bool standby) const {
         if (const std::optional<bool> answered = entry.probe.answered())
             probes.connections.push_back({entry.target.member, *answered});
     return probes;
-}
-
-std::optional<std::string> Prober::requirements_met() const {
-    return files_ ? files_->requirements_met() : std::nullopt;
 }
 
 } // namespace pg_ha

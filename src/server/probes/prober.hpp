@@ -10,6 +10,7 @@
 #include "flush_meter.hpp"
 #include "listen_overflows.hpp"
 #include "readiness_watch.hpp"
+#include "schema_comparison.hpp"
 
 #include <list>
 
@@ -22,9 +23,7 @@ public:
 
     Probes results(bool standby) const;
 
-    // What the databases need and this host has. A primary sends it to the standbys.
-    std::optional<std::string> requirements_met() const;
-
+    const SchemaComparison &schema() const { return schema_; }
     const SharedReadiness &readiness() const { return readiness_.for_peers(); }
 
 private:
@@ -35,7 +34,7 @@ private:
     };
 
     void start_missing_probes(const std::vector<ProbeTarget> &targets);
-    void update_requirements(const Status &status);
+    void compare_schema(const Status &status);
 
     std::optional<FileProbes> files_;
     std::optional<PostmasterProbe> postmaster_;
@@ -43,10 +42,8 @@ private:
     ListenOverflows overflows_;
     FlushMeter flushes_;
     ReadinessWatch readiness_;
-
-    // The newest list from a primary, which may be this server. It is kept while there is no primary.
-    std::optional<std::string> requirements_;
-    std::uint32_t requirements_version_ = 0;
+    SchemaComparison schema_;
+    std::uint32_t schema_version_ = 0;
 
     std::chrono::duration<double> wal_stall_{0};
     Instant updated_{};

@@ -1,64 +1,56 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What the databases need from their host, and the check whether this host has it.
-//
-// A list is text, in shared memory and in heartbeats. Each line is the letter of a kind, followed by a name.
+// What the databases need from their host. A requirement is one line: the letter of its kind, and fields that tabs
+// separate. Equal catalogs give equal lines, so members name a requirement by the line's checksum, its key.
 #pragma once
 
-#include "core/fitness.hpp"
+#include "os/descriptor.hpp"
 
+#include <algorithm>
 #include <set>
-#include <span>
-#include <string_view>
+#include <string>
+#include <vector>
 
 namespace pg_ha {
 
-// A kind that a later release adds is ignored.
+// Releases up to 1.5 send and check the first four kinds, without functions.
 enum class Requirement : char {
-    extension = 'e',
-    library = 'l', // as pg_proc.probin names it
-    locale = 'c',  // of the C library
-    icu = 'i',     // has no name: ICU accepts every locale, so only a build without ICU fails
+    extension = 'e',     // name
+    library = 'l',       // pg_proc.probin, and for one of its functions the symbol
+    locale = 'c',        // name in the C library
+    icu = 'i',           // ICU accepts every locale, so only a build without ICU fails
+    sort_order = 'v',    // provider, locale, the recorded version
+    dictionary = 'd',    // name, the library and symbol of its template's init function, options
+    setting = 's',       // name, value
+    preloading = 'p',    // the same for a setting that loads libraries
+    foreign_table = 't', // file name
 };
 
-// `list` holds a terminated string. An entry that it has already, or that does not fit, is left out.
-// These functions allocate nothing, so they are safe next to PostgreSQL's error handling.
-void add_requirement(std::span<char> list, Requirement kind, std::string_view name);
-void add_requirements(std::span<char> list, std::string_view other_list);
+// The order puts each library directly before its functions.
+using Requirements = std::set<std::string, std::less<>>;
 
-// Where this server looks for software.
-struct Installation {
-    std::string library_directory;
-    std::string share_directory;
+inline std::uint32_t key_of(std::string_view line) { return crc32c(0, line.data(), line.size()); }
 
-    // The settings dynamic_library_path and extension_control_path.
-    std::string library_path;
-    std::string control_path;
+inline std::vector<std::string> split_at(char separator, std::string_view text) {
+    std::vector<std::string> parts;
+    for (std::size_t start = 0; start <= text.size(); start += parts.back().size() + 1)
+        parts.emplace_back(text.substr(start, text.find(separator, start) - start));
+    return parts;
+}
 
-    bool has_icu = false;
-};
+// Every line of a list ends with a newline.
+inline std::vector<std::string> lines_of(std::string_view list) {
+    std::vector<std::string> lines = split_at('\n', list);
+    lines.pop_back();
+    return lines;
+}
 
-struct RequirementCheck {
-    // The list without the entries that this host lacks.
-    std::string present;
-
-    // At most one for extensions and libraries, and one for locales.
-    std::vector<Finding> findings;
-};
-
-// Blocks, and forks a process to load locales. Meant to be called about every two seconds.
-class RequirementChecker {
-public:
-    RequirementCheck check(std::string_view list, const Installation &installation);
-
-private:
-    void check_locales(const std::vector<std::string> &locales);
-
-    std::set<std::string, std::less<>> missing_locales_;
-
-    // The locales and the state of the locale files at the last check, and how many checks were skipped since then.
-    std::string locale_inputs_;
-    unsigned skipped_ = 0;
-};
+// `list` holds a terminated string of this length. Returns the new length, which is the same if the line does not fit.
+template <class List> std::size_t append_line(List &list, std::size_t length, const std::string &line) {
+    if (length + line.size() + 2 > list.size())
+        return length;
+    std::ranges::copy(line + '\n' + '\0', &list[length]);
+    return length + line.size() + 1;
+}
 
 } // namespace pg_ha

@@ -1,15 +1,21 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "child.hpp"
 
+#include "shmem.hpp"
+
 extern "C" {
 #include "postgres.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 }
 
+#include <cstdio>
 #include <initializer_list>
+#include <memory>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
+#include <system_error>
 #include <unistd.h>
 
 namespace pg_ha {
@@ -37,6 +43,22 @@ void forget_parent(pid_t parent) {
     sigprocmask(SIG_SETMASK, &blocked, nullptr);
     if (prctl(PR_SET_PDEATHSIG, SIGQUIT) != 0 || getppid() != parent)
         _exit(0);
+}
+
+void make_shared_memory_read_only() {
+#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY // elsewhere PostgreSQL reads such a number by exchanging it
+    std::unique_ptr<std::FILE, int (*)(std::FILE *)> maps(std::fopen("/proc/self/maps", "r"), std::fclose);
+    const auto wanted = reinterpret_cast<unsigned long>(shared);
+    char line[512];
+    unsigned long from = 0, to = 0;
+    while (maps && std::fgets(line, sizeof(line), maps.get()) != nullptr)
+        if (std::sscanf(line, "%lx-%lx", &from, &to) == 2 && from <= wanted && wanted < to) {
+            if (mprotect(reinterpret_cast<void *>(from), to - from, PROT_READ) == 0)
+                return;
+            break;
+        }
+    throw std::system_error(errno, std::generic_category(), "could not protect shared memory");
+#endif
 }
 
 } // namespace pg_ha

@@ -17,6 +17,7 @@ extern "C" {
 #include "core/resources.hpp"
 #include "readiness_report.hpp"
 #include "relay_mailbox.hpp"
+#include "schema_report.hpp"
 #include "versioned.hpp"
 #include "wal_state.hpp"
 
@@ -243,11 +244,16 @@ struct ProbeSource {
     char address[28]; // a sockaddr_in or a sockaddr_in6
 };
 
-using RequirementList = char[2048]; // see probes/requirements.hpp
-
-struct ScannedDatabase {
+// The manager worker writes the job while no scanner runs, and the scanner writes the rest.
+struct ScannerJob {
     Oid database;
-    RequirementList requirements;
+    bool is_trial;
+    pg_atomic_uint32 pid;         // 0: no scanner runs
+    volatile bool reads_catalogs; // it may hold a snapshot, a lock or a buffer pin
+    uint64 cpu_ns;                // 0: it has not finished
+
+    // What a scan has found, or what a trial shall try (probes/requirements.hpp).
+    std::array<char, 256 * 1024> list;
 };
 
 // Databases share these bits, so a change in one may cause a needless scan of another.
@@ -494,13 +500,14 @@ struct Shared {
     // -- probes.
     // Where the postmaster probe connects from. Writer: its thread in the node worker. Readers: new backends.
     Versioned<ProbeSource> probe_source;
-    // The database_bit() of each database that needs a catalog scan. Writers: sessions; the manager worker clears it.
+    // The database_bit() of each database that needs a catalog scan. Writers: sessions and the startup process; the
+    // manager worker clears it.
     pg_atomic_uint64 databases_changed;
-    // The newest scanner and its result. Writer: that scanner.
-    pg_atomic_uint32 scanner_pid;
-    Versioned<ScannedDatabase> scanned_database;
-    // What all databases need. Writer: a primary's manager worker. Reader: node worker.
-    Versioned<RequirementList> requirements;
+    ScannerJob scanner;
+    // The newest trial. Writer: the scanner. Reader: node worker.
+    Versioned<SchemaReport> schema;
+    // A trial must start after this time (BOOTTIME). Writer: node worker. Reader: manager worker.
+    pg_atomic_uint64 trial_wanted_ns;
 
     // -- readiness.  Writer: the readiness worker, or the manager worker while there is none.  Reader: node worker.
     Versioned<ReadinessReport> readiness;

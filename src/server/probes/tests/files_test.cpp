@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "probes/requirements.hpp"
 #include "probes/storage.hpp"
 
 #include <gtest/gtest.h>
 
-#include <array>
 #include <filesystem>
-#include <fstream>
 #include <sys/resource.h>
 
 namespace pg_ha {
@@ -17,7 +14,7 @@ namespace fs = std::filesystem;
 struct ProbedFiles : testing::Test {
     void SetUp() override {
         ASSERT_NE(mkdtemp(root.data()), nullptr);
-        for (const char *name : {"base", "pg_wal", "pg_tblspc", "space/PG_1", "lib", "more", "extension"})
+        for (const char *name : {"base", "pg_wal", "pg_tblspc", "space/PG_1"})
             fs::create_directories(root + "/" + name);
         fs::create_directory_symlink(root + "/space", root + "/pg_tblspc/16384");
     }
@@ -66,29 +63,6 @@ TEST_F(ProbedFiles, ALackOfDescriptorsIsNoFinding) {
     const std::vector<Finding> findings = run(probe);
     ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &limit), 0);
     EXPECT_TRUE(findings.empty());
-}
-
-TEST_F(ProbedFiles, SoftwareIsFoundWherePostgresqlLooksForIt) {
-    for (const char *name : {"/lib/a.so", "/more/b.so", "/extension/a.control"})
-        std::ofstream(root + name).put('\n');
-    const std::string present = "ea\nl$libdir/a\nla.so\nlb\nl" + root + "/more/b\ncPOSIX\ni\nzfuture\n";
-    const Installation installation = {root + "/lib", root, root + "/more", "", true};
-    const RequirementCheck check = RequirementChecker().check(present + "eb\nlc\ncno_SUCH.locale\n", installation);
-    EXPECT_EQ(check.present, present);
-    const std::vector<Finding> expected = {
-        {Defect::missing_extension, "lacks the extension \"b\", which a database uses"},
-        {Defect::missing_locale, "lacks the locale \"no_SUCH.locale\", which a database uses"},
-    };
-    EXPECT_EQ(check.findings, expected);
-    EXPECT_EQ(RequirementChecker().check("i\n", {}).findings.at(0).defect, Defect::missing_locale);
-}
-
-TEST(RequirementList, HasWholeEntriesOnceAndStaysWithinItsSize) {
-    std::array<char, 11> list{};
-    add_requirement(list, Requirement::locale, "C");
-    add_requirement(list, Requirement::extension, "a\nb");
-    add_requirements(list, "eab\neab\nlab\neab2\nea\ni\n");
-    EXPECT_STREQ(list.data(), "eab\nlab\ni\n");
 }
 
 } // namespace

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "schema_comparison.hpp"
+
+#include "requirements.hpp"
+
+namespace pg_ha {
+
+namespace {
+
+// The outcome for each name in the list of a primary of release 1.5, which tests only that files exist.
+constexpr std::uint32_t outcome_installed = UINT32_MAX;
+
+bool is_missing_software(Defect defect) {
+    return defect == Defect::missing_extension || defect == Defect::missing_locale;
+}
+
+// A library that needs a transaction ends every trial that gets as far as loading it. That is no worse than an error.
+bool differs_from_primary(const SchemaFailure &own, std::uint32_t theirs) {
+    if (theirs == outcome_installed)
+        return is_missing_software(static_cast<Defect>(own.finding.defect));
+    return theirs == outcome_passed || (theirs != own.result.outcome && own.result.outcome != outcome_unfinished);
+}
+
+} // namespace
+
+void SchemaComparison::hear(std::set<SchemaResult> results, std::uint64_t now_ns) {
+    if (results != heard_)
+        heard_ns_ = now_ns;
+    heard_ = std::move(results);
+}
+
+void SchemaComparison::hear_primary(const Outside &primary, std::uint64_t now_ns) {
+    std::set<SchemaResult> results;
+    if (primary.schema) {
+        results.insert(primary.schema->begin(), primary.schema->end());
+        // Until a new primary has answered, its predecessor's answer stays.
+        for (const SchemaFailure &own : failures_)
+            if (const auto old = std::ranges::find(heard_, own.result.key, &SchemaResult::key);
+                old != heard_.end() && std::ranges::count(results, old->key, &SchemaResult::key) == 0)
+                results.insert(*old);
+    } else if (primary.requirements) {
+        for (const std::string &line : lines_of(*primary.requirements))
+            results.insert({key_of(line), outcome_installed});
+    } else {
+        return;
+    }
+    hear(std::move(results), now_ns);
+}
+
+void SchemaComparison::hear_standbys(const std::vector<Outside> &standbys, std::uint64_t now_ns) {
+    std::set<SchemaResult> results;
+    for (const Outside &standby : standbys)
+        if (standby.schema)
+            results.insert(standby.schema->begin(), standby.schema->end());
+    hear(std::move(results), now_ns);
+}
+
+void SchemaComparison::take_report(const SchemaReport &report) {
+    failures_.assign(report.failures.begin(), report.failures.begin() + report.failure_count);
+    passed_.assign(report.passed.begin(), report.passed.begin() + report.pass_count);
+    names_ = report.names.data();
+    if (report.started_ns > heard_ns_)
+        confirmed_ = heard_;
+}
+
+// A primary that lacks software still serves what it can, so it must not get a defect that makes it resign.
+std::vector<Finding> SchemaComparison::findings(bool standby) const {
+    std::vector<Finding> found;
+    for (const SchemaFailure &own : failures_) {
+        const auto theirs = confirmed_.lower_bound({own.result.key, outcome_passed});
+        if (theirs == confirmed_.end() || theirs->key != own.result.key)
+            continue;
+        const auto defect = static_cast<Defect>(own.finding.defect);
+        if (standby ? differs_from_primary(own, theirs->outcome) : theirs->outcome == outcome_passed)
+            found.push_back(
+                {!standby && is_missing_software(defect) ? Defect::schema_fails : defect, own.finding.detail});
+    }
+    return found;
+}
+
+void SchemaComparison::tell(Outside &own, bool standby) const {
+    if (!standby)
+        own.requirements = names_;
+    std::vector<SchemaResult> &results = own.schema.emplace();
+    for (const SchemaFailure &failure : failures_)
+        results.push_back(failure.result);
+    for (const auto [key, outcome] : confirmed_)
+        if (outcome != outcome_passed && outcome != outcome_installed && std::ranges::binary_search(passed_, key) &&
+            results.size() < schema_results_max)
+            results.push_back({key, outcome_passed});
+}
+
+} // namespace pg_ha

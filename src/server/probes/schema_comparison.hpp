@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Decides which failures of a member's trial are defects. Each member sends its failures with its heartbeats, and
+// answers those of the others with its own result. A standby compares with the primary, and a primary with all others.
+//
+// Must never report a difference that exists only because two members try at different times. What the others say
+// therefore counts only after a trial that has started later.
+#pragma once
+
+#include "core/fitness.hpp"
+#include "shared/schema_report.hpp"
+
+#include <set>
+
+namespace pg_ha {
+
+class SchemaComparison {
+public:
+    // Without a call, the last primary's results count, since they matter most in an election.
+    void hear_primary(const Outside &primary, std::uint64_t now_ns);
+    void hear_standbys(const std::vector<Outside> &standbys, std::uint64_t now_ns);
+    void take_report(const SchemaReport &report);
+
+    // A trial that starts after this time is needed.
+    std::uint64_t heard_ns() const { return heard_ns_; }
+
+    std::vector<Finding> findings(bool standby) const;
+    void tell(Outside &own, bool standby) const;
+
+private:
+    void hear(std::set<SchemaResult> results, std::uint64_t now_ns);
+
+    std::vector<SchemaFailure> failures_;
+    std::vector<std::uint32_t> passed_;
+    std::optional<std::string> names_;
+    std::set<SchemaResult> heard_, confirmed_;
+    std::uint64_t heard_ns_ = 0;
+};
+
+} // namespace pg_ha

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "probes/requirements.hpp"
+#include "probes/schema_comparison.hpp"
+
+#include <gtest/gtest.h>
+
+#include <cstring>
+#include <memory>
+
+namespace pg_ha {
+namespace {
+
+constexpr const char *library_line = "l$libdir/hstore";
+
+// The result of a host's trial of one library. Its outcome is 0 if the library loads.
+struct TryingMember {
+    void try_library() {
+        const auto report = std::make_unique<SchemaReport>();
+        report->started_ns = ++now;
+        if (outcome == outcome_passed) {
+            report->passed[report->pass_count++] = key_of(library_line);
+            append_line(report->names, 0, library_line);
+        } else {
+            report->failures[report->failure_count++] = {{key_of(library_line), outcome},
+                                                         {static_cast<std::uint8_t>(defect), "fails"}};
+        }
+        comparison.take_report(*report);
+    }
+    Outside word() const {
+        Outside own;
+        comparison.tell(own, standby);
+        return own;
+    }
+    void hear(const Outside &other) {
+        if (standby)
+            comparison.hear_primary(other, ++now);
+        else
+            comparison.hear_standbys({other}, ++now);
+    }
+    std::vector<Defect> defects() const {
+        std::vector<Defect> found;
+        for (const Finding &finding : comparison.findings(standby))
+            found.push_back(finding.defect);
+        return found;
+    }
+
+    bool standby = true;
+    std::uint32_t outcome = outcome_passed;
+    Defect defect = Defect::missing_extension;
+    SchemaComparison comparison{};
+    std::uint64_t now = 0;
+};
+
+void settle_trials(TryingMember &primary, TryingMember &standby) {
+    for (int round = 0; round < 3; round++) {
+        primary.hear(standby.word());
+        primary.try_library();
+        standby.hear(primary.word());
+        standby.try_library();
+    }
+}
+
+TEST(SchemaComparison, BlamesOnlyTheMemberThatDoesWorse) {
+    const std::vector<Defect> none, missing{Defect::missing_extension}, fails{Defect::schema_fails};
+    const struct {
+        std::uint32_t of_primary, of_standby;
+        std::vector<Defect> primary_has, standby_has;
+    } cases[] = {
+        {0, 0, none, none},
+        {0, 7, none, missing},
+        {7, 7, none, none},
+        {7, 8, none, missing},
+        {7, 0, fails, none},
+        {0, outcome_unfinished, none, missing},
+        {outcome_unfinished, 7, none, missing},
+        {7, outcome_unfinished, none, none},
+    };
+    for (const auto &expected : cases) {
+        TryingMember primary{.standby = false, .outcome = expected.of_primary}, standby{.outcome = expected.of_standby};
+        settle_trials(primary, standby);
+        EXPECT_EQ(primary.defects(), expected.primary_has) << expected.of_primary << " " << expected.of_standby;
+        EXPECT_EQ(standby.defects(), expected.standby_has) << expected.of_primary << " " << expected.of_standby;
+    }
+}
+
+TEST(SchemaComparison, AChangeOnAllHostsIsNoDefectWhicheverMemberSeesItFirst) {
+    TryingMember primary{.standby = false}, standby;
+    settle_trials(primary, standby);
+    EXPECT_TRUE(standby.word().schema->empty());
+    for (const bool standby_is_first : {true, false})
+        for (const std::uint32_t outcome : {7U, outcome_passed}) {
+            primary.outcome = standby.outcome = outcome;
+            (standby_is_first ? standby : primary).try_library();
+            primary.hear(standby.word());
+            standby.hear(primary.word());
+            EXPECT_TRUE(primary.defects().empty() && standby.defects().empty());
+            settle_trials(primary, standby);
+        }
+}
+
+TEST(SchemaComparison, ADefectOutlastsThePrimaryUntilItsSuccessorSharesTheFailure) {
+    TryingMember primary{.standby = false}, standby{.outcome = 7}, successor{.standby = false, .outcome = 7};
+    settle_trials(primary, standby);
+    for (const Outside &word : {Outside{}, successor.word()}) {
+        standby.hear(word);
+        standby.try_library();
+        EXPECT_EQ(standby.defects().size(), 1U);
+    }
+    settle_trials(successor, standby);
+    EXPECT_TRUE(standby.defects().empty());
+}
+
+TEST(SchemaComparison, AnOlderPrimaryProvesOnlyThatItHasTheFilesOnItsList) {
+    TryingMember primary{.standby = false};
+    primary.try_library();
+    Outside older;
+    older.requirements = primary.word().requirements;
+    ASSERT_EQ(older.requirements, "l$libdir/hstore\n");
+
+    TryingMember lacking{.outcome = 7}, failing{.outcome = 7, .defect = Defect::schema_fails};
+    for (TryingMember *standby : {&lacking, &failing}) {
+        standby->hear(older);
+        standby->try_library();
+    }
+    EXPECT_EQ(lacking.defects(), std::vector{Defect::missing_extension});
+    EXPECT_TRUE(failing.defects().empty());
+
+    older.requirements = "";
+    lacking.hear(older);
+    lacking.try_library();
+    EXPECT_TRUE(lacking.defects().empty());
+}
+
+TEST(Requirements, AListHasWholeLinesAndStaysWithinItsSize) {
+    std::array<char, 11> list{};
+    std::size_t length = 0;
+    for (const char *line : {"eab", "lab", "eab2", "i"})
+        length = append_line(list, length, line);
+    EXPECT_EQ(lines_of(list.data()), (std::vector<std::string>{"eab", "lab", "i"}));
+    EXPECT_EQ(split_at('\t', "\ta\t"), (std::vector<std::string>{"", "a", ""}));
+}
+
+} // namespace
+} // namespace pg_ha

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The result of a member's newest trial of its requirements (probes/requirements.hpp), as plain data.
+#pragma once
+
+#include "driver/outside.hpp"
+#include "readiness_report.hpp"
+
+namespace pg_ha {
+
+struct SchemaFailure {
+    SchemaResult result;
+    ReadinessFinding finding;
+};
+
+// A requirement that does not fit is neither passed nor failed.
+struct SchemaReport {
+    std::uint64_t started_ns; // BOOTTIME
+    std::size_t pass_count, failure_count;
+    std::array<std::uint32_t, 8192> passed; // sorted keys
+    std::array<SchemaFailure, schema_results_max / 2> failures;
+
+    // The passed requirements that a standby of release 1.5 can check, as a terminated string.
+    std::array<char, requirements_bytes_max + 1> names;
+};
+
+} // namespace pg_ha
