@@ -18,6 +18,7 @@ mkdir -p "$0/locales"; cd "$0"
 cp -aL /usr/lib/locale/C.utf8 "locales/$2"
 cp "$1/fuzzystrmatch.so" shop.so
 cp "$1/auto_explain.so" audit.so
+echo 42 >prices.csv
 request='openssl req -config /dev/null -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes'
 $request -x509 -subj '/CN=Shop CA' -addext basicConstraints=CA:TRUE -keyout ca.key -out ca.crt
 $request -new -subj /CN=db -keyout server.key -out server.csr
@@ -31,6 +32,8 @@ chmod 600 server.key
 END
 
 my $schema = <<"END";
+CREATE EXTENSION file_fdw;
+CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
 CREATE ROLE shop LOGIN IN ROLE staff;
 ALTER ROLE shop SET timezone = '$zone';
 ALTER ROLE shop SET session_preload_libraries = 'audit';
@@ -49,6 +52,7 @@ my %statements = (
     login => 'SELECT current_user',
     date => q{SELECT date(timestamptz '2020-02-01 12:00+00')},
     function => q{SELECT sound('pg_ha')},
+    file => 'TABLE prices',
     search => q{INSERT INTO products VALUES ('postgres') RETURNING to_tsvector('products', description)},
     unique_key => 'INSERT INTO customers TABLE customers ON CONFLICT DO NOTHING RETURNING name',
 );
@@ -88,6 +92,7 @@ my %differences = (
     no_library => changed(\&host_directory, 'rm shop.so'),
     older_library => changed(\&host_directory, 'cp audit.so shop.so'),
     no_preloaded_library => changed(\&host_directory, 'rm audit.so'),
+    no_file => changed(\&host_directory, 'rm prices.csv'),
     no_locale => changed(\&host_directory, 'rm -r locales/*'),
     no_dictionary => changed(\&dictionary_directory, 'rm synonym_sample.syn'),
     no_time_zone => changed(\&zone_directory, 'rm ' . basename($zone)),
@@ -112,7 +117,13 @@ sub install {
 
 sub create_schema {
     my ($cluster, $primary) = @_;
-    return $cluster->sql($primary, "CREATE COLLATION names (locale = '" . $cluster->locale . "'); $schema");
+    my ($host, $locale) = (host_directory($cluster), $cluster->locale);
+    return $cluster->sql($primary, <<"END");
+CREATE COLLATION names (locale = '$locale');
+$schema
+CREATE FOREIGN TABLE prices (price int) SERVER files OPTIONS (filename '$host/prices.csv');
+GRANT SELECT ON prices TO shop;
+END
 }
 
 # Before this standby starts.
