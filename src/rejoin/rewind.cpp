@@ -18,6 +18,7 @@
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
 #include "member/control_data.hpp"
+#include "member/two_phase_files.hpp"
 #include "driver/password_file.hpp"
 #include "driver/state_file.hpp"
 #include "file_lengths.hpp"
@@ -176,6 +177,8 @@ bool Work::recover(const ControlData &control, std::string &why) {
     if (control.shut_down() || (journal_.postmaster != 0 && control.shut_down_in_recovery_at(journal_.own, major_version_of(data()))))
         return true;
     keep_tail(places(), control, journal_.own);
+    if (!prune_two_phase_files(journal_.program_directory, hidden()))
+        throw std::runtime_error("could not read the checkpoint at which crash recovery would start");
     std::vector<std::string> command = {
         program("postgres"), "--single", "-D", hidden(), "-c", "config_file=" + journal_.config_file};
     for (const char *setting : {"shared_preload_libraries=", "session_preload_libraries=", "local_preload_libraries=", "archive_mode=off", "external_pid_file=",

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "replay.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/output/progress_line.hpp"
+#include "member/two_phase_files.hpp"
 #include "member/wal_files.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
@@ -176,6 +178,7 @@ private:
         const Fd reply(open_new_pipe(server_.directory() + "/reply"));
         ::setenv("PG_HA_PIPES", server_.directory().c_str(), 1);
         problem_.reset();
+        is_pruned_ = prune_two_phase_files(program_directory(), server_.data_directory());
         server_.start();
         while (server_.is_running() && !server_.is_ready()) {
             os::leave_if_stopped();
@@ -190,6 +193,9 @@ private:
                 fail("write to", server_.directory() + "/reply");
         }
         prefetch_.clear();
+        if (!is_pruned_ && server_.is_running())
+            throw Failure("could not read the backup's checkpoint, so prepared transactions may be missing",
+                          "Make sure that \"" + program_directory() + "/pg_waldump\" works.");
         return server_.is_running();
     }
 
@@ -271,6 +277,11 @@ private:
         }
         if (!prepare_segment(segment->number, path))
             return false;
+        // Recovery reads its checkpoint before pg_twophase. It moves this file to the same name afterwards.
+        if (!is_pruned_ && os::exists(server_.data_directory() + "/backup_label")) {
+            os::copy_file(path, server_.data_directory() + "/pg_wal/" + name);
+            is_pruned_ = prune_two_phase_files(program_directory(), server_.data_directory());
+        }
         newest_ = std::max(newest_, segment->number);
         const std::uint64_t count = std::max(newest_, plan_.target_segment) - plan_.first_segment + 1;
         progress_.show((newest_ - plan_.first_segment + 1) * 100 / count);
@@ -286,6 +297,7 @@ private:
     WalPrefetch prefetch_;
     std::uint64_t newest_ = plan_.first_segment; // the last segment that was served
     std::optional<Failure> problem_;
+    bool is_pruned_ = false; // pg_twophase is ready for the running recovery
 };
 
 } // namespace

@@ -33,6 +33,7 @@
 #include "shared/standing.hpp"
 #include "start_gate.hpp"
 #include "shared/timeline_files.hpp"
+#include "two_phase.hpp"
 #include "shared/verification.hpp"
 #include "shared/watermark.hpp"
 #include "stream/wal_check.hpp"
@@ -327,13 +328,14 @@ void before_recovery() {
     rejoin_register_callback();
     load_events();
     watermark_load();
-    if (!is_member())
-        return lift_library_guard();
-    if (cycles > 1)
-        early_stop_watch();
-    pg_atomic_write_u32(&shared->armed, 1);
-    rejoin_require_finished();
-    start_gate();
+    if (is_member()) {
+        if (cycles > 1)
+            early_stop_watch();
+        pg_atomic_write_u32(&shared->armed, 1);
+        rejoin_require_finished();
+        start_gate();
+    }
+    two_phase_before_recovery();
     lift_library_guard();
 }
 

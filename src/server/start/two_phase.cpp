@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "two_phase.hpp"
+
+#include "core/planted.hpp"
+#include "member/two_phase_files.hpp"
+#include "shared/entry.hpp"
+
+extern "C" {
+#include "miscadmin.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+template <class Removal> void remove_two_phase_files(const Removal &removal) {
+    if (planted(Bug::future_prepared_kept))
+        return;
+    if (const Failure failure = run_cpp(removal); failure.failed)
+        ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("Recovery could lose a prepared transaction.")));
+}
+
+} // namespace
+
+void two_phase_before_recovery() {
+    remove_two_phase_files([] {
+        const std::string postgres = my_exec_path;
+        prune_two_phase_files(postgres.substr(0, postgres.rfind('/')), DataDir);
+    });
+}
+
+} // namespace pg_ha
