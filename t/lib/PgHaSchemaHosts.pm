@@ -22,7 +22,8 @@ sub before_root_is_dropped {
     $self->SUPER::before_root_is_dropped;
     my %private = $self->private_directories;
     for my $name ($self->names) {
-        $self->{root}->must_run(qw(cp -aL), "$private{$_}/.", $self->private_copy($name, $_)) for qw(dictionaries zones);
+        $self->{root}->must_run(qw(cp -aL), "$private{$_}/.", $self->private_copy($name, $_))
+            for qw(dictionaries zones);
     }
     return;
 }
@@ -31,7 +32,8 @@ sub before_root_is_dropped {
 sub replace_library {
     my ($self, $name, $library, $command) = @_;
     $self->hide_library($name, $library);
-    return $self->{root}->must_run(qw(sh -ec), "umask 022; $command", $self->private_copy($name, 'lib') . "/$library.so");
+    my $file = $self->private_copy($name, 'lib') . "/$library.so";
+    return $self->{root}->must_run(qw(sh -ec), "umask 022; $command", $file);
 }
 
 # A reload brings the next trial forward.

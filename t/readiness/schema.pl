@@ -90,7 +90,7 @@ $cluster->expect_defects('london', 'it ends with the setting');
 
 for my $name ($cluster->names) {
     my $log = $cluster->log_text($name);
-    unlike($log, qr/terminated by signal|pg_ha scanner: (?:ERROR|WARNING)/, "$name has had no crash, and logs no trial");
+    unlike($log, qr/terminated by signal|pg_ha scanner: (?:ERROR|WARNING)/, "$name logs no crash and no trial");
     unlike($log, qr/prices\.csv\.old|uninstalled|"removed"|cube"/, '... and has never reported a shared error');
 }
 done_testing();

@@ -37,8 +37,8 @@ my $end_scanner = "SELECT pg_terminate_backend(pid, 10000) FROM $scanner";
 # ---- a scan that holds a snapshot and locks, because it waits for another lock ----
 
 sub wait_for_blocked_scan {
-    return $cluster->poll('paris', "SELECT count(*) FROM $scanner AND wait_event_type = 'Lock' AND backend_xmin IS NOT NULL",
-        1, 'the scanner of paris waits in its transaction', 60);
+    my $query = "SELECT count(*) FROM $scanner AND wait_event_type = 'Lock' AND backend_xmin IS NOT NULL";
+    return $cluster->poll('paris', $query, 1, 'the scanner of paris waits in its transaction', 60);
 }
 
 $cluster->sql('london', 'CREATE DATABASE shop');
@@ -54,7 +54,8 @@ replays('the removal of rows that its snapshot sees is replayed');
 wait_for_blocked_scan();
 psql('london', 'shop', "BEGIN; $end_scanner; LOCK pg_ts_dict; COMMIT");
 replays('a lock on the catalog that it reads is replayed');
-is(scalar(() = $cluster->log_text('paris') =~ /terminating background worker "pg_ha scanner"/g), 2, 'it gave way twice');
+is(scalar(() = $cluster->log_text('paris') =~ /terminating background worker "pg_ha scanner"/g), 2,
+    'it gave way twice');
 psql('london', 'shop', q{COMMIT PREPARED 'lock'});
 
 # ---- a trial that hangs for longer than PostgreSQL waits for the sessions of a database ----
@@ -78,6 +79,8 @@ pass('its database can be copied');
 
 $database = wait_for_hanging_trial('paris');
 my $trial = $cluster->sql('paris', "SELECT pid FROM $scanner");
+my ($child) = grep { $_ != $trial } PgHaCluster::family($trial);
+unlike($cluster->must_run('cat', "/proc/$child/maps"), qr/ rw-s .*SYSV/, 'its child would not prevent a start');
 $cluster->switch_over('london', 'paris');
 $cluster->wait_primary('paris');
 ok(PgHaCluster::is_running($trial), 'paris is promoted during that trial');

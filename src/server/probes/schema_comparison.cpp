@@ -10,6 +10,11 @@ namespace {
 // The outcome for each name in the list of a primary of release 1.5, which tests only that files exist.
 constexpr std::uint32_t outcome_installed = UINT32_MAX;
 
+// The primary's answer for a requirement that it has not tried, such as one that a standby's catalogs still have.
+constexpr std::uint32_t outcome_unlisted = UINT32_MAX - 1;
+
+bool is_failure(std::uint32_t outcome) { return outcome != outcome_passed && outcome < outcome_unlisted; }
+
 bool is_missing_software(Defect defect) {
     return defect == Defect::missing_extension || defect == Defect::missing_locale;
 }
@@ -18,7 +23,9 @@ bool is_missing_software(Defect defect) {
 bool differs_from_primary(const SchemaFailure &own, std::uint32_t theirs) {
     if (theirs == outcome_installed)
         return is_missing_software(static_cast<Defect>(own.finding.defect));
-    return theirs == outcome_passed || (theirs != own.result.outcome && own.result.outcome != outcome_unfinished);
+    if (!is_failure(theirs))
+        return theirs == outcome_passed;
+    return theirs != own.result.outcome && own.result.outcome != outcome_unfinished;
 }
 
 } // namespace
@@ -84,10 +91,15 @@ void SchemaComparison::tell(Outside &own, bool standby) const {
     std::vector<SchemaResult> &results = own.schema.emplace();
     for (const SchemaFailure &failure : failures_)
         results.push_back(failure.result);
-    for (const auto [key, outcome] : confirmed_)
-        if (outcome != outcome_passed && outcome != outcome_installed && std::ranges::binary_search(passed_, key) &&
-            results.size() < schema_results_max)
+    for (const auto [key, outcome] : confirmed_) {
+        const bool is_told = std::ranges::count(results, key, &SchemaResult::key) > 0;
+        if (!is_failure(outcome) || is_told || results.size() == schema_results_max)
+            continue;
+        if (std::ranges::binary_search(passed_, key))
             results.push_back({key, outcome_passed});
+        else if (!standby)
+            results.push_back({key, outcome_unlisted});
+    }
 }
 
 } // namespace pg_ha

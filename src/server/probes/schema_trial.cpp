@@ -18,6 +18,7 @@ extern "C" {
 #include "storage/dsm.h"
 #include "storage/ipc.h"
 #include "storage/lock.h"
+#include "storage/pg_shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/pg_locale.h"
@@ -28,6 +29,7 @@ extern "C" {
 #include <csignal>
 #include <dlfcn.h>
 #include <sys/mman.h>
+#include <sys/shm.h>
 #include <sys/wait.h>
 #include <system_error>
 #include <unistd.h>
@@ -123,8 +125,10 @@ Attempt try_requirement(Requirement kind, const std::vector<std::string> &fields
         return fields.size() == 1 ? try_library(field(0))
                                   : attempt("call a function", [&] { find_c_function(field(0), field(1)); });
     case Requirement::locale:
-        exists = newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, field(0), nullptr) != nullptr;
-        return exists ? Attempt{} : lacks(Defect::missing_locale, "locale", field(0));
+        if (newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, field(0), nullptr) != nullptr)
+            return {};
+        return errno == ENOMEM || errno == ENFILE ? Attempt{ERRCODE_INSUFFICIENT_RESOURCES}
+                                                  : lacks(Defect::missing_locale, "locale", field(0));
     case Requirement::icu:
         return built_with_icu ? Attempt{}
                               : Attempt{ERRCODE_FEATURE_NOT_SUPPORTED, Defect::missing_locale,
@@ -196,6 +200,9 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
         own_log_level() = PANIC;
         SetDatabaseEncoding(PG_UTF8); // that of all dictionary files; a conversion would need the catalogs
         make_shared_memory_read_only();
+        // A server does not start while its System V segment is attached, and a child may hang in a file system.
+        if (shared_memory_type == SHMEM_TYPE_MMAP)
+            shmdt(UsedShmemSegAddr);
         do {
             const std::string &line = lines[progress.next];
             progress.is_trying = true;

@@ -110,6 +110,15 @@ TEST(SchemaComparison, ADefectOutlastsThePrimaryUntilItsSuccessorSharesTheFailur
     EXPECT_TRUE(standby.defects().empty());
 }
 
+TEST(SchemaComparison, ADefectEndsWhenThePrimaryHasDroppedTheObject) {
+    TryingMember primary{.standby = false}, standby{.outcome = 7};
+    settle_trials(primary, standby);
+    primary.comparison.take_report(*std::make_unique<SchemaReport>());
+    standby.hear(primary.word());
+    standby.try_library();
+    EXPECT_TRUE(standby.defects().empty());
+}
+
 TEST(SchemaComparison, AnOlderPrimaryProvesOnlyThatItHasTheFilesOnItsList) {
     TryingMember primary{.standby = false};
     primary.try_library();
