@@ -13,6 +13,7 @@ use PgHaGrayFaults;
 use PgHaGrayHosts;
 use PgHaGrayPlan;
 use PgHaPages qw(overwrite_page);
+use PgHaStartupWarnings qw(expect_startup_warning);
 use PgHaWitness;
 use Time::HiRes qw(sleep time);
 
@@ -199,6 +200,8 @@ sub mark_damaged {
 
 sub start_long_query {
     my ($self, $name) = @_;
+    # A startup process that exits while it waits for a lock releases that lock too.
+    expect_startup_warning(qr/^you don't own a lock of type AccessExclusiveLock/);
     $self->start_query($name, "SELECT pg_sleep(3600) FROM queried_on_$name");
     $self->poll($name, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1, "$name has a query");
     $self->sql($primary, "DROP TABLE queried_on_$name");
