@@ -34,13 +34,15 @@ sub log_in_to_unused {
 }
 
 # -- one database fails every login on all members, and clients try only the primary
-$cluster->sql('london', 'CREATE DATABASE unused STRATEGY file_copy', 60);
+# It allows no connection until it is damaged, or the schema check could read the sound page into a buffer.
+$cluster->sql('london', 'CREATE DATABASE unused STRATEGY file_copy ALLOW_CONNECTIONS false', 60);
 my $oid = $cluster->sql('london', q{SELECT oid FROM pg_database WHERE datname = 'unused'});
 my $index = $cluster->sql('london', q{SELECT pg_relation_filenode('pg_class_oid_index')});
 $cluster->poll($_, "SELECT count(*) FROM pg_database WHERE oid = $oid", 1, "$_ has the database") for @standbys;
 my %index_on = map { $_ => $cluster->data($_) . "/base/$oid/$index" } $cluster->names;
 my $sound = PgHaCluster::read_file($index_on{london});
 overwrite_page($_, 0, 'x') for values %index_on;
+$cluster->sql('london', 'ALTER DATABASE unused ALLOW_CONNECTIONS true');
 like(log_in_to_unused('london'), qr/FATAL: +invalid page/, 'a login to the broken database fails');
 $cluster->poll('london', defects_of($_), qr/logins_fail/, "$_ has repeated that login") for $cluster->names;
 is(promoted_within($cluster, 8, @standbys), undef, 'the primary keeps its role')
