@@ -21,6 +21,7 @@ use PgHaHttp;
 use PgHaLedger;
 use PgHaNetwork;
 use PgHaPower;
+use PgHaStartupWarnings qw(expect_startup_warning);
 use PgHaSubscriber;
 use PgHaWitness;
 use POSIX qw(strftime);
@@ -248,6 +249,8 @@ sub look_at_logs {
         $node->{seen} = $size;
         finding("log of $name: $lines[0]" . (@lines > 1 ? ' and ' . (@lines - 1) . ' more' : '')) if @lines;
     }
+    expect_startup_warning(qr{Input/output error|No space left on device|^could not write block}) if $count{disk_fails};
+    finding($_) for $cluster->startup_warnings;
 }
 
 sub look_for_orphans {
@@ -299,7 +302,8 @@ sub make_cluster {
         }
         wait_voters($cluster, 'london', $all_votes);
     } else { $cluster->start_all; }
-    $cluster->sql('london', $_) for 'CREATE EXTENSION amcheck', 'CREATE SEQUENCE filler_id', 'CREATE TABLE filler (id bigint, text text)', 'CREATE INDEX ON filler (id)';
+    $cluster->sql('london', $_) for 'CREATE EXTENSION amcheck', 'CREATE SEQUENCE filler_id', 'CREATE TABLE filler (id bigint, text text)', 'CREATE INDEX ON filler (id)',
+        'CREATE TABLE in_doubt (gid text)';
     $ledger = PgHaLedger->new($cluster, sessions => 2, pause_us => 3000);
     $_->{wanted} = 1 for map { $cluster->node($_) } @names;
     $subscriber = PgHaSubscriber->new($cluster, 'london', PgHaCtl->new($cluster)->conninfo($cluster->names, $guest)) if $subscribes;
@@ -309,6 +313,7 @@ sub make_cluster {
 
 # Every second server runs the last release, the first one included: so the database has the interface that both know.
 sub mix_versions {
+    expect_startup_warning(qr/^removing future two-phase state file/);    # that release leaves them to PostgreSQL
     mkdir $cluster->state_directory('london'), 0700 or die "mkdir: $!\n";    # for the secret
     $faults->run_release($names[$_], $_ % 2 == 0) for 0 .. $servers - 1;
 }
@@ -356,6 +361,32 @@ sub look_at_clients {
     my $rows = sub { $cluster->sql($primary, 'SELECT count(*) FROM two_phase') };
     my $goal = $rows->() + 10;
     $cluster->until_true(60, 'two-phase commits go on after the storm', sub { $rows->() >= $goal });
+}
+
+# Transactions stay in doubt through three storms of four.  Meanwhile no logical slot can be created or copied.  Without
+# synchronous commits they may be lost, and the last release loses them from PostgreSQL 17 on.
+my $leaves_in_doubt = $synchronous eq 'on' && !($last_release && PgHaCluster::major() >= 17);
+my (@in_doubt, @resolved);
+sub leave_in_doubt {
+    return if !$leaves_in_doubt || $phases_done % 4 == 0;
+    my $primary = $cluster->wait_primary($cluster->names);
+    push @in_doubt, sprintf 'doubt-%04d', $phases_done;
+    $cluster->sql($primary, "BEGIN; INSERT INTO in_doubt VALUES ('$in_doubt[-1]'); PREPARE TRANSACTION '$in_doubt[-1]'");
+}
+
+# VACUUM would remove the rows of a transaction that this primary does not know.
+sub look_at_doubts {
+    my ($primary, $resolves) = @_;
+    my $list = sub { $cluster->sql($primary, "SELECT string_agg(gid, ' ' ORDER BY gid) FROM $_[0] WHERE gid LIKE 'doubt-%'") };
+    my $prepared = $list->('pg_prepared_xacts');
+    return finding("$primary has the prepared transactions ($prepared) instead of (@in_doubt)") if $prepared ne "@in_doubt";
+    $cluster->sql($primary, 'VACUUM in_doubt');
+    return if !$resolves || !@in_doubt;
+    $cluster->sql($primary, "COMMIT PREPARED '$_'") for @in_doubt;
+    say_at("committed after they were in doubt: @in_doubt");
+    push @resolved, splice @in_doubt;
+    my $rows = $list->('in_doubt');
+    finding("$primary has the rows ($rows) of the transactions (@resolved)") if $rows ne "@resolved";
 }
 
 sub counts_text { my ($counts) = @_; return join ', ', map { qq("$_": $counts->{$_}) } sort keys %$counts; }
@@ -411,6 +442,7 @@ sub all_phases {
         wait_learned() if $learned;
         ++$phases_done;
         say_at("phase $phases_done" . ($phase->{supervised} ? ', ended servers are started again' : ''));
+        leave_in_doubt();
         storm($phase);
         $faults->mend;
         $routers->restart if $routers;
@@ -420,7 +452,8 @@ sub all_phases {
         $ledger->wait(50, 'after the storm');
         verify($primary);
         compare_pages() if $power;
-        look_at_subscriber($primary) if $subscriber;
+        look_at_doubts($primary, $phases_done % 4 == 3);
+        look_at_subscriber($primary) if $subscriber && !@in_doubt;
         look_at_clients($primary);
         look_for_orphans();
         return report() if @findings;
@@ -431,12 +464,13 @@ sub all_phases {
     my ($primary) = grep { is_home($_) } $cluster->names;
     $primary //= wait_home();
     verify($primary);
+    look_at_doubts($primary, 1);
     stop_client($_) for sort keys %client;
     look_at_routers($primary) if $routers;
     say_at("what the clients of lists saw is in $history") if $history;
     open my $errors, '>', \my $text;
     Test::More->builder->failure_output($errors);
-    $cluster->compare_data($primary, [ $cluster->names ], 'ledger', 'filler', $history ? 'lists' : ());
+    $cluster->compare_data($primary, [ $cluster->names ], 'ledger', 'filler', 'in_doubt', $history ? 'lists' : ());
     Test::More->builder->failure_output(\*STDERR);
     finding("servers differ: $text") if !Test::More->builder->is_passing;
     compare_pages() if !$last_release;
