@@ -20,7 +20,8 @@ sub run_case {
     my $file = $harness->file('case', <<"END");
 use PgHaCluster;
 use PgHaStartupWarnings qw(expect_startup_warning);
-my \$cluster = PgHaCluster->new(nodes => ['london'], settings => "shared_preload_libraries = ''\\n" . q{$case{settings}});
+my \$settings = "shared_preload_libraries = ''\\n" . q{$case{settings}};
+my \$cluster = PgHaCluster->new(nodes => ['london'], settings => \$settings);
 \$cluster->init('london');
 my \$epoch = PgHaCluster::major() >= 17 ? '00000000' : '';
 PgHaCluster::write_file(\$cluster->data('london') . "/pg_twophase/\${epoch}00001000", '');

@@ -55,7 +55,8 @@ sub unexpected_in {
             push @found, "the startup process has warned in $log: $text" if !any { $text =~ $_ } @expected;
         }
     }
-    return map { "$_ (if that is intended, call expect_startup_warning(qr/.../) of t/lib/PgHaStartupWarnings.pm)" } @found;
+    my $hint = 'if that is intended, call expect_startup_warning(qr/.../) of t/lib/PgHaStartupWarnings.pm';
+    return map { "$_ ($hint)" } @found;
 }
 
 1;

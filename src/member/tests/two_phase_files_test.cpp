@@ -42,7 +42,7 @@ TEST_F(TwoPhaseFiles, AFutureIdMayBeInTheNextEpoch) {
 }
 
 TEST_F(TwoPhaseFiles, OtherFilesStay) {
-    const Names others = {"0000000000000300.tmp", "000300", "0000030a", "notes"};
+    const Names others = {"0000000000000300.tmp", "0000030a", "000300", "notes"};
     create(others);
     keep_two_phase_files(root_, 0x100, 0x200);
     EXPECT_EQ(others, remaining());
