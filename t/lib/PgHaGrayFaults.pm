@@ -5,7 +5,7 @@
 #     inject, repair  get the cluster and a member; a fault that can end the server has no repair
 #     weight          how often it is drawn (default: 1)
 #     blocks          a primary with this fault keeps running, and certainly serves no new client
-#     spoils          the member no longer counts as an intact copy, because it is damaged or may crash
+#     spoils          the member no longer counts as an intact copy, because it is damaged, dead or may crash
 #     shared          it is drawn only for all members at once; any other fault with a repair is also drawn for all
 #     needs_load      it does harm only under a job, which a failover moves to the next primary
 #     seconds         it is only a stall, and is repaired after this time
@@ -107,7 +107,7 @@ my %faults = (
     full_data => { inject => sub { $_[0]->fill_disk($_[1], 'data') }, spoils => 1 },
     damaged_roles => { damaged('pg_authid') },
     damaged_memberships => { damaged('pg_auth_members'), weight => 2 },
-    killed => { inject => \&PgHaCluster::kill_everything, weight => 3 },
+    killed => { inject => \&PgHaCluster::kill_everything, spoils => 1, weight => 3 },
     dead_device => { paused(pools => 'own'), blocks => 1, weight => 2 },
     paused_pool => { paused(pools => 'shared', one_disk => 1, xfs => 1), shared => 1, seconds => 10, weight => 2 },
     throttled_disk => { throttled(write_bps_device => 2_000_000), weight => 3 },

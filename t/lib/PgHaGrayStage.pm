@@ -66,7 +66,7 @@ sub new_data_directory {
 sub conninfo {
     my ($self, $name, $user) = @_;
     my $node = $self->node($name);
-    return "host=$node->{host} port=$node->{port} dbname=postgres user=$user";
+    return "host=$node->{host} port=$node->{port} dbname=postgres user=$user sslmode=disable";
 }
 
 # The table old_rows has so many rows. They are older than the standbys, and a damaged standby lacks half of them.
