@@ -41,6 +41,7 @@ struct Peers {
     Instant heartbeat_due = long_ago;
     Silences silences{};
     std::set<NodeId> connected{};                // peers whose link came up and was not reset since
+    std::set<NodeId> dialled{};                  // those of them that this node has reached at an address that it knows
     std::map<NodeId, Version> stored_versions{}; // configuration version each member is known to have
 };
 

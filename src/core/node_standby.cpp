@@ -421,6 +421,7 @@ void Node::Impl::note_resigned(const Resignation &which, const Resign &resign, c
 
 void Node::Impl::link_up(NodeId peer) {
     peers.connected.insert(peer);
+    peers.dialled.insert(peer);
     if (peer == primary)
         promised.primary_gone = false;
     if (role == Role::joining)
@@ -431,6 +432,7 @@ void Node::Impl::link_up(NodeId peer) {
 
 void Node::Impl::peer_gone(NodeId peer) {
     peers.connected.erase(peer);
+    peers.dialled.erase(peer);
     election.for_successor.note_gone(peer, now);
     if (peer != primary || acts())
         return;
@@ -524,6 +526,9 @@ void Node::Impl::on_join(const Message &message, const JoinRequest &request) {
             reject(Rejection::name_in_use);
             return;
         }
+        // A copy with unchanged settings claims that address too. The applicant repeats its request.
+        if (!peers.dialled.contains(applicant.id) && !planted(Bug::any_address_believed))
+            return;
         contact.replaced.insert(namesake->id);
     }
     for (const Member &member : configuration().members)

@@ -103,6 +103,7 @@ enum class Bug : std::uint8_t {
     flush_not_proven,            // a primary whose disk hangs resigns for a standby that has flushed nothing
     resignations_forgotten,      // a primary resigns as soon as its predecessor did, for the same defect
     // identity
+    any_address_believed,    // a copy that only claims the address of an unreachable member replaces that member
     by_hand_forgotten,       // with its state a server forgets that its WAL is that of a promotion by hand
     by_hand_unnoticed,       // a server that was promoted by hand, and has ended before it noted that, starts as who it was
     echo_ignored,            // a state is taken although the data directory has seen another

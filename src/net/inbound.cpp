@@ -118,6 +118,8 @@ void Inbound::greeted(std::string_view payload) {
         network.inbound_up(peer_.id, address_);
         return;
     }
+    if (refusal == HandshakeRefusal::duplicate)
+        listener_.note_copy(*theirs, address_);
     if (refusal != HandshakeRefusal::itself)
         network.log(NetLogLevel::warning, "refuse/" + printed(address_) + "/" + theirs->name,
                     "refused " + described(*theirs, address_) + ": " + network.explain_refusal(refusal, *theirs, *channel_));
@@ -257,7 +259,19 @@ void Listener::check_deadlines(SteadyClock::time_point now) {
     const std::vector<std::shared_ptr<Inbound>> all(inbound_.begin(), inbound_.end());
     for (const std::shared_ptr<Inbound> &inbound : all)
         inbound->check_deadlines(now);
+    for (const std::shared_ptr<Inbound> &inbound : all) {
+        if (!inbound->established())
+            continue;
+        if (network_.claim_of(inbound->peer()) == Claim::name_only)
+            note_copy(inbound->peer(), inbound->address());
+        if (has_duplicate(inbound->peer())) { // a copy that dialled in while the member was down
+            inbound->close();
+            remove(*inbound);
+        }
+    }
 }
+
+void Listener::note_copy(const Greeting &peer, const asio::ip::address &address) { copies_.note(peer.name, printed(address), SteadyClock::now()); }
 
 void Listener::close_those(const std::function<bool(const Channel &)> &ends) {
     std::erase_if(inbound_, [&ends](const std::shared_ptr<Inbound> &inbound) {
@@ -282,12 +296,18 @@ std::shared_ptr<Channel> Listener::channel_of(NodeId peer) const {
 }
 
 bool Listener::has_duplicate(const Greeting &peer) const {
+    const Claim claim = network_.claim_of(peer);
+    if (claim == Claim::address)
+        return false;
     const auto now = SteadyClock::now();
     const auto alive = std::max<SteadyClock::duration>(
         alive_time, std::chrono::duration_cast<SteadyClock::duration>(2 * network_.heartbeat_interval()));
     return std::any_of(inbound_.begin(), inbound_.end(), [&](const std::shared_ptr<Inbound> &inbound) {
-        return inbound->established() && inbound->peer().id == peer.id && inbound->peer().nonce != peer.nonce &&
-               now - inbound->last_heard() < alive;
+        const Greeting &other = inbound->peer();
+        if (!inbound->established() || other.nonce == peer.nonce || now - inbound->last_heard() >= alive)
+            return false;
+        // The member has had to take a new identity if the copy has used the old one.
+        return other.id == peer.id || (claim == Claim::identity && other.name == peer.name && network_.claim_of(other) == Claim::address);
     });
 }
 

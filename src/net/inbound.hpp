@@ -5,10 +5,11 @@
 // 64, and two seconds at most.
 //
 // Two processes with one identity are found here: a second connection from a node id with another
-// nonce, while the first was heard a moment ago.
+// nonce, while the first was heard a moment ago.  The one at the member's address keeps its link, or else the first.
 #pragma once
 
 #include "channel.hpp"
+#include "copy_watch.hpp"
 #include "handshake.hpp"
 
 #include <boost/asio/ip/tcp.hpp>
@@ -63,8 +64,10 @@ public:
     void close_those(const std::function<bool(const Channel &)> &ends); // of the established links
     // The newest link that this peer dialled; null: none.
     std::shared_ptr<Channel> channel_of(NodeId peer) const;
+    std::string second_server() const { return copies_.claim(SteadyClock::now()); }
 
     // For Inbound:
+    void note_copy(const Greeting &peer, const boost::asio::ip::address &address);
     Network &network() { return network_; }
     bool has_duplicate(const Greeting &peer) const;
     void admitted(const Greeting &peer);
@@ -84,6 +87,7 @@ private:
     Network &network_;
     std::vector<std::shared_ptr<Door>> doors_;
     std::list<std::shared_ptr<Inbound>> inbound_; // oldest first
+    CopyWatch copies_;
     bool closed_ = false;
 };
 

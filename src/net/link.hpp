@@ -41,7 +41,7 @@ public:
     const Endpoint &endpoint() const { return endpoint_; }
     bool established() const { return state_ == State::established; }
     NodeId peer() const { return peer_.id; } // as of the last handshake
-    const std::string &peer_name() const { return peer_.name; }
+    const Greeting &peer_greeting() const { return peer_; }
     const std::shared_ptr<Channel> &channel() const { return channel_; }
     const std::string &refusal() const { return refusal_; } // why the last dial was answered, and gave no link
 

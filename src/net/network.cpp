@@ -149,7 +149,7 @@ std::vector<std::string> Network::without_certificate() const {
     std::vector<std::string> names;
     for (const std::shared_ptr<Link> &link : links_)
         if (tls_.has_certificate() && link->established() && link->channel()->certificate() == nullptr)
-            names.push_back(link->peer_name());
+            names.push_back(link->peer_greeting().name);
     return names;
 }
 
@@ -190,6 +190,20 @@ const Link *Network::established_link(NodeId peer) const {
             return link.get();
     return nullptr;
 }
+
+// The link to the member's address is parked if another one leads to the same process.
+Claim Network::claim_of(const Greeting &peer) const {
+    const auto member = std::ranges::find(members_, peer.name, &Member::name);
+    if (member == members_.end())
+        return Claim::none;
+    const auto at_address = std::ranges::find(links_, member->peer, &Link::endpoint);
+    const Link *link = at_address == links_.end() ? nullptr : established_link((*at_address)->peer());
+    if (link != nullptr && link->peer_greeting().nonce == peer.nonce)
+        return Claim::address;
+    return peer.id == member->id ? Claim::identity : Claim::name_only;
+}
+
+std::string Network::second_server() const { return listener_ ? listener_->second_server() : ""; }
 
 void Network::inbound_up(NodeId peer, const boost::asio::ip::address &from) {
     const auto member = std::ranges::find(members_, peer, &Member::id);

@@ -20,6 +20,14 @@ namespace pg_ha {
 class Link;
 class Listener;
 
+// What a peer that has dialled in has of the member with its name. The member is the process at the member's address.
+enum class Claim {
+    none,      // no member has this name
+    name_only, // it has another identity, so the core does not take it for the member
+    identity,
+    address, // this process has answered there
+};
+
 class Network : public std::enable_shared_from_this<Network> {
 public:
     Network(boost::asio::io_context &io, const NetCallbacks &callbacks, const NetOptions &options);
@@ -36,6 +44,7 @@ public:
     std::string refusal_at(const Endpoint &peer) const;
     std::string address_of(const Member &member);
     CertificateTimes certificate_of(NodeId peer) const;
+    std::string second_server() const;
     void close_inbound_links();
     void flush_dirty();
     bool has_unsent() const;
@@ -55,6 +64,7 @@ public:
     // A frame from an established channel whose handshake named `peer`.  False: it broke the rules; close it.
     bool receive(const Greeting &peer, std::string_view payload);
     const Link *established_link(NodeId peer) const;
+    Claim claim_of(const Greeting &peer) const;
     // This peer dialled us and passed the handshake: it is there, so dial it too.
     void inbound_up(NodeId peer, const boost::asio::ip::address &from);
     // An inbound link from this peer was closed by the peer's kernel.

@@ -157,6 +157,8 @@ std::vector<std::string> Runtime::without_certificate() const {
 
 std::string Runtime::refusal_at(const Endpoint &peer) const { return impl_->network ? impl_->network->refusal_at(peer) : ""; }
 
+std::string Runtime::second_server() const { return impl_->network ? impl_->network->second_server() : ""; }
+
 std::string Runtime::address_of(const Member &member) { return impl_->network ? impl_->network->address_of(member) : ""; }
 
 CertificateTimes Runtime::certificate_of(NodeId peer) const { return impl_->network ? impl_->network->certificate_of(peer) : CertificateTimes{}; }

@@ -73,6 +73,8 @@ public:
     std::string address_of(const Member &member);
     // Returns the times of the certificate that this peer showed when it was last dialled.
     CertificateTimes certificate_of(NodeId peer) const;
+    // Returns the name and the address of a server that keeps claiming another member's name, or an empty string.
+    std::string second_server() const;
     // Makes the peers dial again. Meanwhile, their messages take the links that this member has dialled.
     void close_inbound_links();
 

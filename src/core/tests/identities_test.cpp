@@ -267,6 +267,7 @@ TEST_F(Identities, ASilentMemberIsNotReplacedBeforeItIsUnreachable) {
     answer(3, 1);
     out.clear();
     const JoinRequest impostor{{id(9), "n2", MemberKind::data, false, {"h", 1}, {"h", 2}, 100}, 0};
+    step(LinkUp{id(9)});
     hear(9, 1, impostor);
     ASSERT_EQ(sent<Rejected>().size(), 1u);
     EXPECT_EQ(sent<Rejected>()[0].why, Rejection::name_in_use);
@@ -310,8 +311,20 @@ TEST_F(Identities, AMemberIsNotReplacedFromElsewhere) {
     EXPECT_EQ(sent<Rejected>()[0].why, Rejection::name_in_use);
     EXPECT_NE(node->durable().configuration.find(id(2)), nullptr);
     copy.self.peer = node->durable().configuration.find(id(2))->peer;
-    hear(9, 1, copy);
-    EXPECT_EQ(sent<Rejected>().size(), 1u) << "who is where it was takes its place";
+    const auto is_admitted = [&] {
+        for (int round = 0; round < 6; round++) {
+            hear(9, 1, copy);
+            step(SyncInEffect{node->durable().configuration.sync});
+            sample();
+            answer(3, 1);
+        }
+        return node->durable().configuration.find(id(9)) != nullptr;
+    };
+    EXPECT_FALSE(is_admitted()) << "a copy with unchanged settings claims that address too";
+    EXPECT_NE(node->durable().configuration.find(id(2)), nullptr);
+    step(LinkUp{id(9)});
+    EXPECT_TRUE(is_admitted()) << "who is where it was takes its place";
+    EXPECT_EQ(sent<Rejected>().size(), 1u);
 }
 
 // A worker that stood still reads what nodes have sent that are dead by now, with their identities.  One of them as

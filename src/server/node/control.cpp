@@ -46,6 +46,9 @@ Sampled ServerControl::sample() {
         interrupt_catalog_scan();
     // Missing WAL is the subject of missing_wal.cpp.
     const bool refused = local.in_recovery && !local.streaming && pg_atomic_read_u32(&shared->stream_lacks_wal) == 0;
+    Probes probes = prober_.results(local.in_recovery);
+    if (!second_server_.empty())
+        probes.findings.push_back({Defect::copy_running, "is contacted by a second server that claims to be " + second_server_});
     return {local,
             local.in_recovery ? History{} : history_.current(),
             local.in_recovery ? Lsn::none : sync_.confirmed(),
@@ -54,7 +57,7 @@ Sampled ServerControl::sample() {
             static_cast<Timeline>(pg_atomic_read_u32(&shared->taken_timeline)),
             refused ? newest_stream_error() : missing_wal_,
             local.in_recovery ? gate_.stream_idle_time() : Duration{0},
-            prober_.results(local.in_recovery),
+            std::move(probes),
             measure_replay(local),
             local.in_recovery ? Lsn::none : static_cast<Lsn>(pg_atomic_read_u64(&session_table->newest_commit))};
 }

@@ -50,6 +50,7 @@ public:
     PrimaryLoss take_primary_lost() { return std::exchange(primary_lost_, {}); }
     void postmaster_is_stopping() { stops_ = true; }
     void update_probes(const Status &status) { prober_.update(status, stops_); }
+    void note_second_server(std::string claim) { second_server_ = std::move(claim); } // see Runtime::second_server()
     // Ends a pause and conflicting queries while a WAL relay or the commits of the primary wait for WAL replay.
     void unblock_replay(const Status &status, Instant now);
     bool promotion_is_triggered() const { return promotion_.triggered(); }
@@ -72,6 +73,7 @@ private:
     ReplayConflicts replay_;
     HistoryCache history_;
     Prober prober_;
+    std::string second_server_;
 
     std::deque<Event> answers_; // of calls that were answered at once
     std::string demotion_;

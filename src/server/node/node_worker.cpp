@@ -312,6 +312,7 @@ void NodeWorker::write_status() {
     if (driver()) {
         Status status = driver()->status();
         membership_->control.update_probes(status);
+        membership_->control.note_second_server(runtime_.second_server());
         membership_->control.unblock_replay(status, now);
         // Without a commit, the WAL writer stops at a page boundary. No successor can replay up to the middle of a record.
         if (status.handing_over)

@@ -43,6 +43,7 @@ constexpr Name names[] = {
     {"no_stand_in", Bug::no_stand_in},
     {"by_hand_unnoticed", Bug::by_hand_unnoticed},
     {"echo_ignored", Bug::echo_ignored},
+    {"any_address_believed", Bug::any_address_believed},
     {"settled_at_once", Bug::settled_at_once},
     {"lag_ignored", Bug::lag_ignored},
     {"minimum_not_kept", Bug::minimum_not_kept},
