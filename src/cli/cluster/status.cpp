@@ -29,6 +29,9 @@ const std::set<std::string> shown_columns = {
     "streaming", "last_heard", "in_recovery", "postgres_host", "postgres_port", "peer_host", "peer_port",
     "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced", "reason_codes"};
 
+// Leaves out the checks whose result all members share.
+constexpr const char *about_one_member = " AND \"check\" !~ '^(defects|config_drift|backup_|restor|second_)'";
+
 std::string vote_of(const Answer &members, std::size_t row) {
     if (!members.is_true(row, "voter"))
         return "learner";
@@ -114,6 +117,8 @@ std::string format_troubles(const View &view) {
     for (std::size_t row = 0; row < view.troubles.rows(); row++)
         if (view.troubles.text(row, "check") != "defects" || !view.verdicts.unavailable.empty()) // else it is among the problems
             text += "  " + view.asked + " has a problem: " + view.troubles.text(row, "problem") + ". " + view.troubles.text(row, "hint") + "\n";
+    for (const Trouble &other : view.other_troubles)
+        text += "  " + other.member + " has a problem: " + other.problem + ". " + other.hint + "\n";
     if (!view.verdicts.unavailable.empty())
         text += "  Members' defects and replay lag are not shown: " + view.verdicts.unavailable + ".\n";
     return text;
@@ -166,6 +171,27 @@ View look_at_one(Session &session, const std::string &schema) {
     return view;
 }
 
+// Heartbeats carry the defects, which decide the health. The warnings of ha_health are known only to their member.
+std::vector<Trouble> troubles_of_others(Cluster &cluster, const View &view) {
+    std::vector<Trouble> troubles;
+    cluster.set_connect_timeout(2);
+    const Answer &members = view.members;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        const Address address = cli::address_of(members, row);
+        if (members.is_true(row, "is_self") || members.text(row, "kind") == "witness" || !is_alive(members, row) || !can_serve(view.verdicts, address.name))
+            continue;
+        try {
+            Connection other = cluster.connect(address, Session::Kind::brief);
+            const auto rows = other.session.try_ask("SELECT * FROM " + other.schema + "ha_health WHERE problem IS NOT NULL" + about_one_member);
+            for (std::size_t i = 0; rows && i < rows->rows(); i++)
+                troubles.push_back({address.name, rows->text(i, "check"), rows->text(i, "problem"), rows->text(i, "hint")});
+        } catch (const Failure &) {
+            troubles.push_back({address.name, "login", "its warnings could not be read from here", "Run \"pg_hactl status\" on its host."});
+        }
+    }
+    return troubles;
+}
+
 void write_out(const std::string &text) { std::cout << text << std::flush; }
 
 std::string now_text() {
@@ -200,6 +226,7 @@ View look_with_journals(const StatusOptions &options) {
     try {
         View view = look(cluster);
         view.unfinished = unfinished_here(options, &cluster);
+        view.other_troubles = troubles_of_others(cluster, view);
         return view;
     } catch (const Failure &failure) {
         const std::vector<UnfinishedCommand> unfinished = unfinished_here(options, nullptr);
@@ -304,12 +331,16 @@ std::string format_status(const View &view, const Health &health) {
 }
 
 std::string format_json(const View &view, const Health &health) {
+    Json others = Json::array();
+    for (const Trouble &other : view.other_troubles)
+        others.push_back({{"member", other.member}, {"check", other.check}, {"problem", other.problem}, {"hint", other.hint}});
     return json_line({{"health", word_for(health.status)},
                       {"asked", view.asked},
                       {"problems", health.problems},
                       {"cluster", json_from_server(view.cluster_json)},
                       {"members", json_from_server(view.members_json)},
                       {"troubles", json_from_server(view.troubles_json, Json::array())},
+                      {"other_troubles", others},
                       {"fitness", json_from_server(view.verdicts.json)},
                       {"backups", json_from_server(view.backups.json)},
                       {"second_backups", json_from_server(view.second_backups.json)}});

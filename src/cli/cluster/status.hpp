@@ -24,10 +24,15 @@ struct UnfinishedCommand {
 };
 using FindUnfinished = std::vector<UnfinishedCommand> (*)(const LocalServer &);
 
+struct Trouble {
+    std::string member, check, problem, hint;
+};
+
 struct View {
-    Answer cluster{{}, {}};  // one row of ha_cluster
-    Answer members{{}, {}};  // rows of ha_members
-    Answer troubles{{}, {}}; // rows of ha_health with a problem: of the member that was asked
+    Answer cluster{{}, {}};              // one row of ha_cluster
+    Answer members{{}, {}};              // rows of ha_members
+    Answer troubles{{}, {}};             // rows of ha_health with a problem: of the member that was asked
+    std::vector<Trouble> other_troubles; // of the other members; only status and watch query them
     Verdicts verdicts;
     BackupSummary backups, second_backups;
     std::string cluster_json, members_json, troubles_json;

@@ -51,6 +51,15 @@ constexpr DefectHint defect_hints[] = {
     {"config_differs", "Make the change on all members with \"pg_hactl config set\"; \"pg_hactl doctor\" shows the "
                        "values. Install TLS files on each host. Name a deliberate difference in pg_ha.ignored_checks."},
     {"weak_commits", "Set synchronous_commit = on, or add weak_commits to pg_ha.ignored_checks."},
+    {"certificate_expired", "Renew that certificate: ssl_cert_file (for clients, or of a witness) or "
+                            "pg_ha.ssl_cert_file. The member loads the new files, or logs why not."},
+    {"wraparound_near", "End what holds back vacuum, which ha_health names. Then run vacuumdb --all on the primary. Do "
+                        "not use single-user mode."},
+    {"schema_fails", "Install on that host what the error names, as the primary's host has it."},
+    {"collation_differs", "Give that host the primary's versions of the C library, the locales and ICU, and restart "
+                          "the server. As the primary, it could accept duplicate keys."},
+    {"copy_running", "Stop the server at that address. If it is meant to replace the member, open its pg_ha.port to "
+                     "the primary, or run \"pg_hactl remove\" for the old member."},
     {"not_checked", "If no worker slot is free, raise max_worker_processes on all members, and run \"pg_hactl restart "
                     "--rolling\". Otherwise its log says why."},
 };
@@ -102,6 +111,13 @@ std::vector<DefectiveMember> defective_members(const Verdicts &verdicts) {
 bool is_readiness_code(const std::string &code) {
     const std::optional<Defect> defect = defect_with_code(code);
     return defect && is_of_readiness(*defect);
+}
+
+bool can_serve(const Verdicts &verdicts, const std::string &member) {
+    for (std::size_t row = 0; row < verdicts.rows.rows(); row++)
+        if (verdicts.rows.text(row, "name") == member)
+            return verdicts.rows.is_true(row, "can_serve");
+    return false;
 }
 
 std::string replay_lag_of(const Verdicts &verdicts, const std::string &member) {

@@ -38,6 +38,9 @@ std::vector<DefectiveMember> defective_members(const Verdicts &verdicts);
 // True for a defect that would do harm only at the next failover or start.
 bool is_readiness_code(const std::string &code);
 
+// False if the member has no verdict.
+bool can_serve(const Verdicts &verdicts, const std::string &member);
+
 // Such as "14 kB".  Empty if it is unknown.
 std::string replay_lag_of(const Verdicts &verdicts, const std::string &member);
 

@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <cstring>
 
 namespace pg_ha {
 
@@ -34,6 +35,13 @@ std::string differing_entries(const ClientProfile &own, const std::vector<std::u
     return names;
 }
 
+// The events worker reads the certificates that this server has loaded. Empty if none has expired.
+std::string expired_certificate(const HealthTable &health) {
+    const auto is_expiry = [](const HealthRow &row) { return std::strcmp(row.name, "certificate_seconds_left") == 0; };
+    const HealthRow *row = std::ranges::find_if(health.rows, is_expiry);
+    return row != std::end(health.rows) && row->value <= 0 ? row->problem : "";
+}
+
 } // namespace
 
 // Nothing here can raise: the calls into PostgreSQL read shared memory.
@@ -45,6 +53,10 @@ void ReadinessWatch::update(const Status &status, Instant now) {
     findings_.clear();
     for (int i = 0; i < report_.count; i++)
         findings_.push_back({static_cast<Defect>(report_.findings[i].defect), report_.findings[i].detail});
+    if (HealthTable fresh; shared->health.version() % 2 == 0 && shared->health.read(&fresh) != 0)
+        expired_certificate_ = expired_certificate(fresh);
+    if (!expired_certificate_.empty())
+        findings_.push_back({Defect::certificate_expired, "reports that " + expired_certificate_});
     for_peers_ = {};
     for (const std::uint64_t member : report_.refused_by)
         if (member != 0)

@@ -26,6 +26,7 @@ private:
     bool has_weak_commits(Instant now);
 
     ReadinessReport report_{};
+    std::string expired_certificate_;
     std::vector<Finding> findings_;
     SharedReadiness for_peers_;
     SharedReadiness of_primary_;

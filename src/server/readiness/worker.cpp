@@ -8,6 +8,7 @@
 #include "login_answer.hpp"
 #include "next_start.hpp"
 #include "profile.hpp"
+#include "wraparound.hpp"
 
 #include "config/server.hpp"
 #include "shared/compat.hpp"
@@ -122,6 +123,7 @@ void run_checks() {
         StartTransactionCommand();
     });
     check_login_rules(round, timestamptz_to_time_t(reloaded_at) * USECS_PER_SEC + reloaded_at % USECS_PER_SEC);
+    check_wraparound(round);
     check_next_start(round);
     round.publish();
 }
