@@ -217,6 +217,11 @@ SKIP: {
     $ctl->says(0, qr{^  logical replication slots that would be lost: feed$}m, 'a dry run of a switchover names the slots that would be lost',
         qw(switchover --dry-run -d), $all);
     restart_rolling(0, qr{^$primary \(primary\): restart.*\n  logical .* lost with the switchover: feed$}m, '... and so does one of a rolling restart', '--dry-run');
+    $cluster->sql($primary, $_) for 'CREATE UNLOGGED TABLE "cart items" (id int)', 'CREATE DATABASE closed ALLOW_CONNECTIONS false';
+    my $emptied = qr{empties the unlogged tables \(postgres: public\."cart items"\)};
+    $ctl->comes_to_say(0, $emptied, "the dry run of $_->[0] names the unlogged tables", @$_, '--dry-run', '-d', $all) for ['switchover'], [qw(restart --rolling)];
+    $cluster->sql($primary, 'ALTER TABLE "cart items" SET LOGGED');
+    $ctl->comes_to_say(0, qr{\A(?!.*unlogged)}s, '... if there are any', qw(switchover --dry-run -d), $all);
     restart_rolling(1, qr{lost with the switchover: feed\nHINT:  To keep them, run "pg_hactl pause", restart the primary yourself, and run "pg_hactl resume"},
         'it does not switch over then', @command);
     $ctl->says(0, qr{^elections are paused$}, 'what the hint says: pause', 'pause', '-d', $all);

@@ -9,6 +9,7 @@
 #include "cli/config/change.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/consent.hpp"
+#include "cli/cluster/unlogged_tables.hpp"
 #include "cli/restart/rolling_restart.hpp"
 #include "client/wait.hpp"
 #include "expiry.hpp"
@@ -338,6 +339,8 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
     }
     if (setup.dry_run) {
         std::cout << "all tests passed" << (archiving.needs_restart ? "; the servers would be restarted" : "") << "\n";
+        if (archiving.needs_restart)
+            warn_of_unlogged_tables(local.session);
         print_encryption(setup, repository);
         return exit_done;
     }

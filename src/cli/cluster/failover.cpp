@@ -6,6 +6,7 @@
 #include "cluster.hpp"
 #include "connection_option.hpp"
 #include "status.hpp"
+#include "unlogged_tables.hpp"
 
 #include <iostream>
 #include <unistd.h>
@@ -107,6 +108,8 @@ int run_failover(const FailoverOptions &options) {
     else
         print_loss(address.name, check);
     if (options.dry_run) {
+        Connection named = cluster.connect();
+        warn_of_unlogged_tables(named.session);
         std::cout << "Nothing has been changed.\n";
         return exit_done;
     }

@@ -10,6 +10,7 @@
 #include "cli/output/json.hpp"
 #include "net/addresses.hpp"
 #include "routed_sessions.hpp"
+#include "unlogged_tables.hpp"
 #include "verdicts.hpp"
 
 #include <algorithm>
@@ -163,6 +164,15 @@ void tell_prepared(Session &session, const std::string &successor, Forecast &for
         forecast.text << "  prepared transactions: " << count << ", which can be finished on " << successor << "\n";
 }
 
+// The members' role, with which a local command reaches the primary, may not enter the other databases.
+void tell_unlogged(Cluster &cluster, Forecast &forecast) {
+    Connection named = cluster.connect();
+    const std::vector<std::string> tables = unlogged_tables(named.session);
+    forecast.json["unlogged_tables"] = tables;
+    if (!tables.empty())
+        forecast.text << "  " << unlogged_warning(tables) << "\n";
+}
+
 void tell_backups(const std::string &name, Session &session, Forecast &forecast) {
     const std::uint64_t count = number(session.value("SELECT count(*) FROM pg_catalog.pg_stat_progress_basebackup"));
     forecast.json["base_backups"][name] = count;
@@ -215,6 +225,7 @@ int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions
     forecast.json["warnings"] = warn_of_readiness(primary, successor);
     tell_sessions(primary, forecast);
     tell_prepared(session, successor, forecast);
+    tell_unlogged(cluster, forecast);
     tell_backups(name, session, forecast);
     tell_slots(cluster, session, address_of(member, 0), forecast);
     try {

@@ -20,6 +20,7 @@
 #include "client/session.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/cluster/status.hpp"
+#include "cli/cluster/unlogged_tables.hpp"
 #include "cli/output/table.hpp"
 #include "unfinished.hpp"
 
@@ -174,6 +175,8 @@ void check_running(const LocalServer &server, Report &report) {
     check_servers(servers, report);
     check_backup_repository(here, view.members, report);
     check_other_archiver(servers.front(), report);
+    if (const std::string warning = unlogged_warning(unlogged_tables(here)); !warning.empty())
+        report.note("With pg_ha, " + warning);
     check_routers(servers, report);
     check_router_key(servers.front(), server.directory, report);
     if (const std::string unit = stopped_router_unit(server); !unit.empty())

@@ -2,6 +2,7 @@
 #include "create.hpp"
 
 #include "cli/backup/setup.hpp"
+#include "cli/cluster/unlogged_tables.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/failure.hpp"
@@ -281,6 +282,8 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
     const bool restarts = session && !member && (changes || !has_pg_ha(*session));
     if (const std::string standbys = server.setting("synchronous_standby_names").value_or(""); !member && !standbys.empty())
         std::cerr << "WARNING:  pg_ha replaces synchronous_standby_names ('" << standbys << "'): commits will wait for members only\n";
+    if (session && !member)
+        warn_of_unlogged_tables(*session);
     if (restarts && !options.dry_run)
         session.reset(); // it is not one of the sessions that the restart ends
     if (restarts)
@@ -297,6 +300,8 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         wait_until_member(server);
     else if (!session && !options.dry_run)
         session = wait_for(server);
+    if (session && !member && !running)
+        warn_of_unlogged_tables(*session);
     if (member || (session && is_member(*session)))
         std::cout << server.name() << " is a member of a cluster already\n";
     else

@@ -10,6 +10,7 @@
 #include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/status.hpp"
+#include "cli/cluster/unlogged_tables.hpp"
 #include "cli/host/member_settings.hpp"
 #include "cli/host/unit.hpp"
 #include "client/failure.hpp"
@@ -216,6 +217,10 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
                   << (rest.data < 2 ? "a server" : "a server or a witness") << "\n";
     std::cout << server.name() << " leaves its cluster. It keeps its data, and is stopped.\n" << std::flush;
     announce_end_of_backups(server, false);
+    if (is_acting_primary(server)) {
+        Session session(server.conninfo());
+        warn_of_unlogged_tables(session);
+    }
     options.consent.require("Leave the cluster?");
 
     const Steps steps(options.consent.dry_run);

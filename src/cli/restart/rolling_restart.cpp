@@ -11,6 +11,7 @@
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/reason_codes.hpp"
 #include "cli/cluster/rolling.hpp"
+#include "cli/cluster/unlogged_tables.hpp"
 #include "cli/config/change.hpp"
 #include "cli/host/account.hpp"
 #include "client/wait.hpp"
@@ -420,6 +421,10 @@ int RollingRestart::run() {
         require_configured_limits(survey.servers);
         std::cout << "no server had to be restarted" << std::endl;
         return exit_done;
+    }
+    if (step_of_primary(survey.servers, forced_)) {
+        Connection named = cluster_.connect();
+        warn_of_unlogged_tables(named.session);
     }
     if (options_.restarts_sole_server && survey.servers.size() == 1) {
         take(survey, {StepKind::restart, survey.servers.front().name});
