@@ -47,6 +47,7 @@ struct DatabaseScan {
 struct CatalogScans {
     std::map<Oid, DatabaseScan> databases;
     Requirements locales, settings; // from shared catalogs
+    Requirements merged;            // all of the above, or empty after a change
     uint64 changed = ~uint64{0};    // the database_bit() of each database that needs a scan
     Instant next_step{};
     Instant trial_due = never;
@@ -55,6 +56,11 @@ struct CatalogScans {
     BackgroundWorkerHandle *scanner = nullptr;
 };
 CatalogScans scans;
+
+void note_new_requirements(Instant now) {
+    scans.merged.clear();
+    scans.trial_due = std::min(scans.trial_due, now);
+}
 
 // Returns false if pg_database is locked.
 bool refresh_databases(Instant now) {
@@ -72,7 +78,7 @@ bool refresh_databases(Instant now) {
                 database.due = std::min(database.due, std::max(now, database.not_before));
         }
         if (locales != scans.locales || current.size() != scans.databases.size())
-            scans.trial_due = std::min(scans.trial_due, now);
+            note_new_requirements(now);
         scans.databases = std::move(current);
         scans.locales = locales;
     });
@@ -104,10 +110,13 @@ bool start_trial() {
         scans.databases, [](const auto &entry) { return entry.first != Template1DbOid && entry.second.failures == 0; });
     const Oid database = usable != scans.databases.end() ? usable->first : InvalidOid;
     run_or_raise([database] {
-        Requirements all = scans.locales;
-        all.insert(scans.settings.begin(), scans.settings.end());
-        for (const auto &[oid, scan] : scans.databases)
-            all.insert(scan.requirements.begin(), scan.requirements.end());
+        if (scans.merged.empty()) {
+            scans.merged = scans.locales;
+            scans.merged.insert(scans.settings.begin(), scans.settings.end());
+            for (const auto &[oid, scan] : scans.databases)
+                scans.merged.insert(scan.requirements.begin(), scan.requirements.end());
+        }
+        Requirements all = scans.merged;
         if (database == InvalidOid)
             std::erase_if(all, [](const std::string &line) { return Requirement{line[0]} == Requirement::dictionary; });
         post_requirements(all);
@@ -125,7 +134,7 @@ void collect_requirements(DatabaseScan &database, Duration cpu_time, Instant now
     const auto count = static_cast<int64>(scans.databases.size());
     const bool has_changed = own != database.requirements || settings != scans.settings;
     if (has_changed)
-        scans.trial_due = std::min(scans.trial_due, now);
+        note_new_requirements(now);
     scans.settings = std::move(settings);
     database = {std::move(own), now + rescan_interval_per_database * count,
                 has_changed ? now : now + cpu_time * scan_pause_factor * count};
