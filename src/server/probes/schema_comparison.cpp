@@ -13,6 +13,9 @@ constexpr std::uint32_t outcome_installed = UINT32_MAX;
 // The primary's answer for a requirement that it has not tried, such as one that a standby's catalogs still have.
 constexpr std::uint32_t outcome_unlisted = UINT32_MAX - 1;
 
+// That answer ends a defect, so it waits until the primary's scans have caught up with the standby's.
+constexpr std::uint64_t unlisted_delay_ns = 5'000'000'000;
+
 bool is_failure(std::uint32_t outcome) { return outcome != outcome_passed && outcome < outcome_unlisted; }
 
 bool is_missing_software(Defect defect) {
@@ -66,6 +69,7 @@ void SchemaComparison::take_report(const SchemaReport &report) {
     failures_.assign(report.failures.begin(), report.failures.begin() + report.failure_count);
     passed_.assign(report.passed.begin(), report.passed.begin() + report.pass_count);
     names_ = report.names.data();
+    tried_ns_ = report.started_ns;
     if (report.started_ns > heard_ns_)
         confirmed_ = heard_;
 }
@@ -97,7 +101,7 @@ void SchemaComparison::tell(Outside &own, bool standby) const {
             continue;
         if (std::ranges::binary_search(passed_, key))
             results.push_back({key, outcome_passed});
-        else if (!standby)
+        else if (!standby && tried_ns_ > heard_ns_ + unlisted_delay_ns)
             results.push_back({key, outcome_unlisted});
     }
 }

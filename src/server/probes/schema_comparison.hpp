@@ -35,6 +35,7 @@ private:
     std::optional<std::string> names_;
     std::set<SchemaResult> heard_, confirmed_;
     std::uint64_t heard_ns_ = 0;
+    std::uint64_t tried_ns_ = 0;
 };
 
 } // namespace pg_ha

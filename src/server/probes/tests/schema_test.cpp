@@ -113,10 +113,14 @@ TEST(SchemaComparison, ADefectOutlastsThePrimaryUntilItsSuccessorSharesTheFailur
 TEST(SchemaComparison, ADefectEndsWhenThePrimaryHasDroppedTheObject) {
     TryingMember primary{.standby = false}, standby{.outcome = 7};
     settle_trials(primary, standby);
-    primary.comparison.take_report(*std::make_unique<SchemaReport>());
-    standby.hear(primary.word());
-    standby.try_library();
-    EXPECT_TRUE(standby.defects().empty());
+    for (const std::uint64_t seconds : {1, 10}) {
+        const auto empty = std::make_unique<SchemaReport>();
+        empty->started_ns = seconds * 1'000'000'000;
+        primary.comparison.take_report(*empty);
+        standby.hear(primary.word());
+        standby.try_library();
+        EXPECT_EQ(standby.defects().empty(), seconds == 10) << "a scan of the primary may be due";
+    }
 }
 
 TEST(SchemaComparison, AnOlderPrimaryProvesOnlyThatItHasTheFilesOnItsList) {
