@@ -88,6 +88,13 @@ sub promote_and_compare {
     return compare_and_commit($before, $recovery);
 }
 
+sub write_state_file {
+    my ($name, $epoch, $xid) = @_;
+    my $path = $cluster->data($name) . '/pg_twophase/' . (PgHaCluster::major() >= 17 ? $epoch : '') . $xid;
+    PgHaCluster::write_file($path, '');
+    return $path;
+}
+
 # Whether a copy or a crash leaves the file of "late" depends on timing, and on the order of a directory's entries.
 sub add_late_file {
     my ($directory, $running) = @_;
@@ -164,8 +171,7 @@ promote_and_compare($name, 'a crash restart');
 $name = standby();
 interrupt_restartpoint($name);
 $cluster->kill_everything($name);
-my $ancient = $cluster->data($name) . '/pg_twophase/' . (PgHaCluster::major() >= 17 ? 'FFFFFFFF' : '') . 'F0000000';
-PgHaCluster::write_file($ancient, '');
+my $ancient = write_state_file($name, 'FFFFFFFF', 'F0000000');
 $cluster->start($name);
 ok(!-e $ancient, 'an ancient state file is removed, and does not stop the start');
 promote_and_compare($name, 'a crash');
@@ -204,10 +210,13 @@ kill 'STOP', my @backup = PgHaCluster::family($backup);
 kill 'CONT', $checkpointer;
 $cluster->poll($primary, "SELECT state $backup_start", 'idle', 'the backup has begun');
 change_and_checkpoint('late');
+# The backup's pg_xact may also lack the page of such a transaction, which would stop the recovery.
+my $far = write_state_file($primary, '00000000', '00100000');
 kill 'CONT', @backup;
 $cluster->until_true(120, 'the backup has ended', sub { !PgHaCluster::is_running($backup) });
+unlink $far or die "$far: $!\n";
 my $manifest = PgHaCluster::read_file(glob $cluster->repository . '/backup/*/latest/backup.manifest');
-is(scalar(() = $manifest =~ m{^pg_data/pg_twophase/\w+=}mg), 2, 'the backup has the state file of "late"');
+is(scalar(() = $manifest =~ m{^pg_data/pg_twophase/\w+=}mg), 3, 'the backup has both future state files');
 change('last');
 my $before = read_state();
 $cluster->must_restore($primary, 'the cluster is restored', 'latest');
