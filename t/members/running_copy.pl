@@ -87,7 +87,7 @@ SKIP: {
     skip('needs the module of `make planted-module`, as scripts/test has it', 1) if !-x "$bindir/postgres";
     $cluster->power_off($cluster->names, 'copy');
     $cluster->must_run(qw(rm -rf), map { ($_, "$_.pg_ha") } map { $cluster->data($_) } $cluster->names);
-    PgHaCluster::write_file($copy->{log}, '');
+    unlink $copy->{log} or die "$copy->{log}: $!\n";
     $cluster->{bindir} = $bindir;
     ok(stop_rome_beside_old_copy(), 'control: if the primary believes its address, the copy replaces the member');
 }
