@@ -55,9 +55,9 @@ constexpr DefectHint defect_hints[] = {
                             "pg_ha.ssl_cert_file. The member loads the new files, or logs why not."},
     {"wraparound_near", "End what holds back vacuum, which ha_health names. Then run vacuumdb --all on the primary. Do "
                         "not use single-user mode."},
-    {"schema_fails", "Install on that host what the error names, as the primary's host has it."},
-    {"collation_differs", "Give that host the primary's versions of the C library, the locales and ICU, and restart "
-                          "the server. As the primary, it could accept duplicate keys."},
+    {"schema_fails", "Install the file or package that the error names on that host, or drop the object."},
+    {"collation_differs", "Give all hosts the same C library, locales and ICU, and restart that server. If it has been "
+                          "the primary, rebuild the indexes of text columns."},
     {"copy_running", "Stop the server at that address. If it is meant to replace the member, open its pg_ha.port to "
                      "the primary, or run \"pg_hactl remove\" for the old member."},
     {"not_checked", "If no worker slot is free, raise max_worker_processes on all members, and run \"pg_hactl restart "
