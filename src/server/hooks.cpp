@@ -50,6 +50,7 @@
 #include "start/recovery_limits.hpp"
 #include "start/restart.hpp"
 #include "start/start_gate.hpp"
+#include "start/two_phase.hpp"
 #include "stream/failover_slots.hpp"
 #include "stream/replay_waits.hpp"
 #include "stream/spare_segments.hpp"
@@ -294,6 +295,7 @@ void on_start_of_replay() {
     if (previous.xlog.rm_startup != nullptr)
         previous.xlog.rm_startup();
     segments_at_start_of_replay();
+    two_phase_at_start_of_replay();
 }
 
 void on_xlog_record(XLogReaderState *record) {

@@ -12,6 +12,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaRestore;
 use PgHaSafety;
 use PgHaScenes qw(make_filler);
+use PgHaStartupWarnings qw(expect_startup_warning);
 use Test::More;
 
 my $cluster = PgHaRestore->new(limit => 900,
@@ -106,9 +107,10 @@ sub add_late_file {
 
 # Returns the old primary, which is rewound when it starts.
 sub diverge_and_fail_over {
+    my (@late) = @_;
     my $old = $primary;
     change_and_checkpoint('early');
-    change('late');
+    change($_) for @late;
     $cluster->diverge($old, 100);
     $cluster->kill_everything($old);
     $primary = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
@@ -156,7 +158,7 @@ sub copy_with_late_file {
 }
 
 # -- a rewind
-my $name = diverge_and_fail_over();
+my $name = diverge_and_fail_over('late');
 rewind($name);
 promote_and_compare($name, 'a rewind');
 
@@ -223,4 +225,49 @@ $cluster->must_restore($primary, 'the cluster is restored', 'latest');
 $cluster->adopt($_) for $cluster->names;
 $primary = $cluster->wait_whole(120);
 compare_and_commit($before, 'a restore');
+
+is(join("\n", $cluster->startup_warnings), '', 'PostgreSQL has met none of these state files');
+expect_startup_warning(qr/^removing future two-phase state file/, qr{^could not remove file "pg_twophase/});
+
+# -- a base backup whose checkpoint is only in the archive
+$name = standby();
+copy_with_late_file($name, '--wal-method=none');
+$cluster->must_run('cp', glob($cluster->data($primary) . '/pg_wal/*.history'), $cluster->data($name) . '/pg_wal');
+$cluster->must_run('cp', '-a', $cluster->state_directory($primary) . '/backup', $cluster->state_directory($name));
+$cluster->archive_all($primary);
+$cluster->start($name);
+promote_and_compare($name, 'a base backup without WAL');
+
+# Returns a member that is rewound as by release 1.5, and still runs that way.
+sub rewound_with_bug {
+    my (@late) = @_;
+    my $old = diverge_and_fail_over(@late);
+    local $cluster->node($old)->{command} = [ 'env', 'PG_HA_PLANTED_BUG=future_prepared_kept',
+        "$ENV{PG_HA_PLANTED_BINDIR}/postgres", '-D', $cluster->data($old) ];
+    rewind($old);
+    return $old;
+}
+
+SKIP: {
+    skip('needs the module of `make planted-module`, as scripts/test has it', 1) if !$ENV{PG_HA_PLANTED_BINDIR};
+
+    # -- an update of such a member after a restartpoint, when one of its two future transactions has ended
+    $name = rewound_with_bug('late', 'ended');
+    sql(q{ROLLBACK PREPARED 'ended'});
+    pop @prepared;
+    sql('CHECKPOINT');
+    wait_replayed($name);
+    $cluster->stop($name);
+    $cluster->start($name);
+    is(scalar(() = glob $cluster->data($name) . '/pg_twophase/*'), 2, 'only the files of "early" and "late" remain');
+    promote_and_compare($name, 'a rewind by release 1.5 and an update');
+
+    # -- the negative control, and the manual's damage check
+    if (PgHaCluster::major() == 17 || PgHaCluster::major() == 18) {
+        promote(rewound_with_bug('late'));
+        is(sql('SELECT gid FROM pg_prepared_xacts'), 'early', 'control: with future_prepared_kept, "late" is lost');
+        my ($check) = PgHaCluster::from_tree('docs/reference/damage-checks.md') =~ /^(SELECT file, pg_xact.*?;)/ms;
+        like(sql($check), qr/\A[0-9A-F]{16}[|]aborted\z/, 'and the damage check finds its state file');
+    }
+}
 done_testing();

@@ -55,6 +55,7 @@ constexpr Name names[] = {
     {"silent_while_saving", Bug::silent_while_saving},
     {"unusable_primary_stays", Bug::unusable_primary_stays},
     {"structs_grew", Bug::structs_grew},
+    {"future_prepared_kept", Bug::future_prepared_kept},
     {"outcome_not_searched", Bug::outcome_not_searched},
     {"session_moves_without_commit", Bug::session_moves_without_commit},
     {"reservations_ignored", Bug::reservations_ignored},

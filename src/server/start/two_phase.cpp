@@ -6,6 +6,7 @@
 #include "shared/entry.hpp"
 
 extern "C" {
+#include "access/transam.h"
 #include "miscadmin.h"
 }
 
@@ -27,6 +28,12 @@ void two_phase_before_recovery() {
         const std::string postgres = my_exec_path;
         prune_two_phase_files(postgres.substr(0, postgres.rfind('/')), DataDir);
     });
+}
+
+// PostgreSQL has loaded each file that precedes the checkpoint's next ID, and only those.
+void two_phase_at_start_of_replay() {
+    const TransactionId next = ReadNextTransactionId();
+    remove_two_phase_files([next] { keep_two_phase_files(DataDir, next - (1U << 31), next); });
 }
 
 } // namespace pg_ha
