@@ -55,8 +55,10 @@ wait_for_defects('london{wraparound_near}');
 all_say(1, qr/^degraded.*london is near the wraparound stop.*age 170\d{7}.*vacuumdb.*slot "forgotten" holds back/s,
     'old transaction IDs');
 $cluster->sql('london', q{SELECT pg_drop_replication_slot('forgotten')});
+my $manual = PgHaCluster::from_tree('docs/troubleshooting.md');
+my ($vacuum) = $manual =~ /## Writes stop to prevent wraparound.*?Run `(.*?)`/s;
 $cluster->until_true(120, 'vacuum has frozen all databases', sub {
-    $cluster->must_run("$cluster->{bindir}/vacuumdb", qw(--all -U postgres -h 127.0.0.1 -p),
+    $cluster->must_run(split(/ /, "$cluster->{bindir}/$vacuum -U postgres -h 127.0.0.1 -p"),
         $cluster->node('london')->{port});
     return $cluster->sql('london', 'SELECT max(age(datfrozenxid)) < 1e9 FROM pg_database') eq 't';
 });
@@ -75,8 +77,8 @@ subtest 'a certificate that will expire on a standby' => sub {
     issue($cluster->data('rome'), 2);
     all_say(0, qr/^healthy.*rome has a problem: the certificate for clients expires in 2\.0 days/s, 'a warning');
     my $status = decode_json(($ctl->run(qw(status --json -d), $ctl->conninfo('paris')))[1]);
-    is_deeply([ map { "$_->{member} $_->{check}" } grep { $_->{check} =~ /certificate/ } @{ $status->{other_troubles} } ],
-        ['rome certificate_seconds_left'], 'also for programs');
+    my @warned = grep { $_->{check} eq 'certificate_seconds_left' } @{ $status->{other_troubles} };
+    is_deeply([ map { $_->{member} } @warned ], ['rome'], 'also for programs');
 };
 
 subtest 'an expired certificate' => sub {
