@@ -13,7 +13,7 @@ class CopyWatch {
 public:
     using Time = std::chrono::steady_clock::time_point;
 
-    void note(const std::string &name, const std::string &address, Time now) {
+    void observe(const std::string &name, const std::string &address, Time now) {
         if (!is_recent(now))
             first_seen_ = now;
         last_seen_ = now;

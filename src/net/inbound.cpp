@@ -271,7 +271,7 @@ void Listener::check_deadlines(SteadyClock::time_point now) {
     }
 }
 
-void Listener::note_copy(const Greeting &peer, const asio::ip::address &address) { copies_.note(peer.name, printed(address), SteadyClock::now()); }
+void Listener::note_copy(const Greeting &peer, const asio::ip::address &address) { copies_.observe(peer.name, printed(address), SteadyClock::now()); }
 
 void Listener::close_those(const std::function<bool(const Channel &)> &ends) {
     std::erase_if(inbound_, [&ends](const std::shared_ptr<Inbound> &inbound) {

@@ -33,12 +33,12 @@ TEST(Copies, TheMemberDisplacesItAlsoWithANewIdentity) { expect_member_returns_a
 TEST(Copies, OnlyALastingClaimIsReported) {
     CopyWatch watch;
     const CopyWatch::Time start = std::chrono::steady_clock::now();
-    watch.note("n2", "192.0.2.1", start);
-    watch.note("n2", "192.0.2.1", start + 3s);
+    watch.observe("n2", "192.0.2.1", start);
+    watch.observe("n2", "192.0.2.1", start + 3s);
     EXPECT_EQ(watch.claim(start + 11s), "") << "that may have been a restart";
-    watch.note("n2", "192.0.2.1", start + 60s);
+    watch.observe("n2", "192.0.2.1", start + 60s);
     EXPECT_EQ(watch.claim(start + 60s), "") << "and that another one";
-    watch.note("n2", "192.0.2.1", start + 70s);
+    watch.observe("n2", "192.0.2.1", start + 70s);
     EXPECT_EQ(watch.claim(start + 80s), "n2, from 192.0.2.1");
     EXPECT_EQ(watch.claim(start + 83s), "");
 }
