@@ -91,9 +91,17 @@ subtest 'an expired certificate' => sub {
         'a defect');
     $cluster->kill_everything('london');
     is($cluster->wait_primary($expired, $valid), $valid, 'the other standby is elected');
+
+    $cluster->start('london');
+    $cluster->wait_whole;
+    $cluster->sql($valid, 'SELECT ha_pause()');
+    $cluster->stop($valid);
+    $ctl->comes_to_say(0, qr/ordinary election of london/, 'pg_hactl failover prefers the other standby too',
+        qw(failover --dry-run -d), $ctl->conninfo($expired));
+
     $cluster->sql($expired, $_) for q{ALTER SYSTEM SET pg_ha.ignored_checks = 'certificate_expired'},
         'SELECT pg_reload_conf()';
-    $cluster->poll($valid, "SELECT reasons FROM ha_fitness WHERE name = '$expired'", '{}', 'an operator can accept it');
+    $cluster->poll('london', "SELECT reasons FROM ha_fitness WHERE name = '$expired'", '{}', 'it can be ignored');
 };
 
 done_testing();

@@ -22,14 +22,19 @@ struct FailoverOptions {
     bool dry_run = false;
 };
 
+// A forced failover loses the WAL that its standby lacks, so the position comes before the priority and the defects.
 // The extension may be older than 1.2, and then has no column reason_codes.
-Address choose_standby(Cluster &cluster, const std::string &name) {
+Address choose_standby(Cluster &cluster, const Verdicts &verdicts, const std::string &name) {
     Connection any = cluster.connect();
+    Parameters defective;
+    for (const DefectiveMember &member : defective_members(verdicts))
+        defective.emplace_back(member.name);
     const Answer members = any.session.ask(
         "SELECT * FROM " + any.schema +
         "ha_members m WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
         " lsn DESC NULLS LAST, voter AND ((pg_catalog.to_jsonb(m) -> 'reason_codes') ? 'read_replica') IS NOT TRUE"
-        " DESC NULLS LAST, priority DESC NULLS LAST, is_self DESC, name");
+        " DESC NULLS LAST, priority DESC NULLS LAST, name = ANY ($1::text[]), is_self DESC, name",
+        {text_array(defective)});
     for (std::size_t row = 0; row < members.rows(); row++)
         if (name.empty() || members.text(row, "name") == name)
             return address_of(members, row);
@@ -86,7 +91,7 @@ int run_failover(const FailoverOptions &options) {
     if (judge(view).status != exit_no_primary)
         throw Failure(view.cluster.text(0, "primary_name") + " is the primary, so no failover is needed",
                       "\"pg_hactl switchover\" moves the primary role without losing data.");
-    const Address address = choose_standby(cluster, options.to);
+    const Address address = choose_standby(cluster, view.verdicts, options.to);
     Connection standby = cluster.connect(address);
     const Answer check = check_failover(cluster, standby);
     const std::optional<std::string> obstacle = check.get(0, "obstacle");
