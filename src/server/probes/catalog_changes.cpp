@@ -28,7 +28,7 @@ constexpr int scanner_wait_ms = 5000;
 
 // A catalog without a cache, such as pg_depend or pg_db_role_setting, invalidates the snapshot instead.
 bool may_change_requirement(const SharedInvalidationMessage &message) {
-    const int id = message.id;
+    const auto id = message.id;
     return id == SHAREDINVALSNAPSHOT_ID || id == PROCOID || id == COLLOID || id == TSDICTOID || id == FOREIGNTABLEREL ||
            id == DATABASEOID;
 }

@@ -103,7 +103,7 @@ void load_dictionary(const char *library, const char *symbol, const char *option
 // The outcome names the actual version, so hosts that agree with each other have the same one.
 Attempt try_sort_order(char provider, const std::string &locale, const std::string &recorded) {
     const char *actual = nullptr;
-    const Attempt tried =
+    Attempt tried =
         attempt("use a collation", [&] { actual = get_collation_actual_version(provider, locale.c_str()); });
     if (actual == nullptr || recorded == actual)
         return tried;
