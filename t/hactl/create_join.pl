@@ -131,7 +131,8 @@ PgHaCluster::append("$oslo/pg_hba.conf", "nonsense\n");
 $ctl->says(1, qr{would not start again: pg_hba.conf, line \d+: }, 'a mistake that somebody has saved is found before the restart, also without data', @take_over);
 PgHaCluster::write_file("$oslo/pg_hba.conf", PgHaCluster::read_file("$oslo/pg_hba.conf") =~ s/nonsense\n//r);
 ask('oslo', $_) for 'CREATE TABLE old AS SELECT 7 AS id', 'CREATE DATABASE shop';
-$cluster->must_run("$cluster->{bindir}/psql", '-Xh', $dir, '-p', $cluster->node('oslo')->{port}, qw(-d shop -c), 'CREATE UNLOGGED TABLE carts ()');
+$cluster->must_run("$cluster->{bindir}/psql", '-Xh', $dir, '-p', $cluster->node('oslo')->{port}, qw(-d shop -c),
+    'BEGIN READ WRITE; CREATE UNLOGGED TABLE public.carts (); COMMIT');
 ask('oslo', 'ALTER SYSTEM SET max_connections = 50');
 my $settings = PgHaCluster::read_file("$oslo/postgresql.auto.conf");
 $ctl->says(1, qr{holds data and has to be restarted.*HINT:  Nothing has been changed.*--restart}s, 'a server with data is not restarted unasked', @take_over);

@@ -10,7 +10,10 @@ use PgHaCluster;
 use PgHaCtl;
 use PgHaPages qw(change_relation);
 use PgHaSession;
+use PgHaStartupWarnings qw(expect_startup_warning);
 use Test::More;
+
+expect_startup_warning(qr/^unexpected directory entry "\d+" found in /);    # a tablespace in place
 
 # Neither pages nor WAL may leave the buffers for lack of space.
 my $cluster = PgHaCluster->new(limit => 400,
