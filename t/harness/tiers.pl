@@ -77,7 +77,8 @@ sub subjects_of {
 }
 is(subjects_of('src/witness/main.cpp'), 'unit:witness witness', 'a source file selects its unit tests and its folder');
 is(subjects_of(map {"t/failover/$_.pl"} qw(killed removed)), 'failover/killed.pl', 'a test selects itself');
-is(subjects_of('t/lib/PgHaGrayFaults.pm'), 'gray/judge_controls.pl gray/judged.pl harness/tiers.pl',
+is(subjects_of('t/lib/PgHaGrayFaults.pm'),
+    'gray/judge_controls.pl gray/judged.pl gray/large_flush.pl gray/shared_pause.pl harness/tiers.pl',
     'a library, the files that name it or one of its users');
 like(subjects_of('new_file'), qr/^basic.txt /, 'an unknown path, the basic tier');
 my @words = split ' ', PgHaCluster::read_file('t/subjects.txt') =~ s/^#.*//mgr;

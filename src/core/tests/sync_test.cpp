@@ -319,6 +319,7 @@ TEST_F(Sync, TheReasonForWaitingCommitsIsTrueWhileAStandbyIsReplaced) {
     JoinRequest request;
     request.self = disk.configuration.members[1];
     request.self.id = id(9);
+    step(LinkUp{id(9)});
     hear(9, 1, request);
     EXPECT_EQ(witness_answers(), "commits wait: min_sync_standbys = 1, and no standby has caught up in place of a replaced or removed one");
     EXPECT_TRUE(disk.configuration.find(id(9)));
