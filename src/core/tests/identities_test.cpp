@@ -301,6 +301,7 @@ TEST_F(Identities, TheAddressOfALiveMemberAdmitsNoOther) {
 
 // A copy of a member that is down may have all that the member has, but not its place: an operator says that it is gone.
 TEST_F(Identities, AMemberIsNotReplacedFromElsewhere) {
+    disk.configuration.sync = {{id(1), id(3)}, 2};
     start_as_primary();
     now += seconds(3);
     answer(3, 1);
@@ -312,11 +313,11 @@ TEST_F(Identities, AMemberIsNotReplacedFromElsewhere) {
     EXPECT_NE(node->durable().configuration.find(id(2)), nullptr);
     copy.self.peer = node->durable().configuration.find(id(2))->peer;
     const auto is_admitted = [&] {
-        for (int round = 0; round < 6; round++) {
+        for (int round = 0; round < 20; round++) {
             hear(9, 1, copy);
-            step(SyncInEffect{node->durable().configuration.sync});
-            sample();
+            pass(milliseconds(200));
             answer(3, 1);
+            step(SyncInEffect{node->durable().configuration.sync});
         }
         return node->durable().configuration.find(id(9)) != nullptr;
     };
