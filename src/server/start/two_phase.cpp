@@ -6,6 +6,8 @@
 #include "shared/entry.hpp"
 
 extern "C" {
+#include "postgres.h"
+
 #include "access/transam.h"
 #include "miscadmin.h"
 }
