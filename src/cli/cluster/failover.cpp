@@ -31,9 +31,9 @@ Address choose_standby(Cluster &cluster, const Verdicts &verdicts, const std::st
         defective.emplace_back(member.name);
     const Answer members = any.session.ask(
         "SELECT * FROM " + any.schema +
-        "ha_members m WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
-        " lsn DESC NULLS LAST, voter AND ((pg_catalog.to_jsonb(m) -> 'reason_codes') ? 'read_replica') IS NOT TRUE"
-        " DESC NULLS LAST, priority DESC NULLS LAST, name = ANY ($1::text[]), is_self DESC, name",
+            "ha_members m WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
+            " lsn DESC NULLS LAST, voter AND ((pg_catalog.to_jsonb(m) -> 'reason_codes') ? 'read_replica') IS NOT TRUE"
+            " DESC NULLS LAST, priority DESC NULLS LAST, name = ANY ($1::text[]), is_self DESC, name",
         {text_array(defective)});
     for (std::size_t row = 0; row < members.rows(); row++)
         if (name.empty() || members.text(row, "name") == name)
