@@ -202,7 +202,7 @@ add_late_file($copy);
 unlink "$cluster->{dir}/hold_copied" or die "unlink: $!\n";
 promote_and_compare($name, 'a re-clone');
 
-# -- a restore, whose server does not load pg_ha. pgBackRest stands still between its checkpoint and its list of files.
+# -- a restore, whose server does not load pg_ha. pgBackRest is paused between its checkpoint and its list of files.
 change('early');
 kill 'STOP', my $checkpointer = $cluster->process($primary, 'checkpointer');
 my $backup = $cluster->start_program('backup', $cluster->hactl_command($primary, qw(backup now)));
