@@ -44,6 +44,11 @@ $cluster->start_all(sub {
     $cluster->sql('london', $_) for 'CREATE ROLE replicator REPLICATION LOGIN', PgHaCluster::documented_grants();
 });
 
+$cluster->sql('london', 'CREATE UNLOGGED TABLE carts ()');
+$cluster->hactl_says('london', 0, qr/would be restarted.*public[.]carts|public[.]carts.*would be restarted/s,
+    'a dry run names the unlogged tables', @setup, qw(--replace --dry-run));
+$cluster->sql('london', 'DROP TABLE carts');
+
 # -- refusals
 $cluster->hactl_says('london', 1, qr/backups are not set up/, 'there is no backup without a setup', qw(backup now));
 $cluster->hactl_says('paris', 1, qr/another tool has set archive_command.*--replace/s, 'another tool stays', @setup);

@@ -94,10 +94,15 @@ subtest 'an expired certificate' => sub {
 
     $cluster->start('london');
     $cluster->wait_whole;
+    $cluster->sql($valid, 'CREATE UNLOGGED TABLE carts ()');
+    my $emptied = qr/empties the unlogged tables \(postgres: public[.]carts\)/;
+    $ctl->comes_to_say(0, $emptied, 'the dry run of leave names the unlogged tables', qw(leave --dry-run -D),
+        $cluster->data($valid));
     $cluster->sql($valid, 'SELECT ha_pause()');
     $cluster->stop($valid);
     $ctl->comes_to_say(0, qr/ordinary election of london/, 'pg_hactl failover prefers the other standby too',
         qw(failover --dry-run -d), $ctl->conninfo($expired));
+    $ctl->says(0, $emptied, '... and names the unlogged tables', qw(failover --dry-run -d), $ctl->conninfo($expired));
 
     $cluster->sql($expired, $_) for q{ALTER SYSTEM SET pg_ha.ignored_checks = 'certificate_expired'},
         'SELECT pg_reload_conf()';
