@@ -5,3 +5,14 @@
    earlier version: that overrides the user's choice, and pg_dump then omits the user's own grants on that object. */
 
 \echo Use "ALTER EXTENSION pg_ha UPDATE" to load this file. \quit
+
+CREATE FUNCTION ha_invite(networks cidr[] DEFAULT '{}') RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_invite' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_invite(cidr[]) IS
+    'Returns the invitation for ha_join(), which contains the cluster secret; the first call creates the members'' login';
+REVOKE ALL ON FUNCTION ha_invite(cidr[]) FROM PUBLIC;
+
+CREATE FUNCTION ha_join(invitation text, hosts text DEFAULT NULL) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_join' LANGUAGE C VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_join(text, text) IS 'Restarts this empty server as a clone of the primary and a member of its cluster';
+REVOKE ALL ON FUNCTION ha_join(text, text) FROM PUBLIC;

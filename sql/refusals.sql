@@ -1,14 +1,19 @@
--- What a server says that cannot take part.  Without a node name it is passive, and ha_bootstrap() names
--- the missing setting; refusals_1.out is for a server that has one (there ha_bootstrap() would succeed,
--- so it is not called).
-SELECT setting = '' AS unnamed FROM pg_settings WHERE name = 'pg_ha.node_name' \gset
+-- What a server says that is in no cluster.  ha_bootstrap() would succeed, so it is not called.
 SELECT reason, hint FROM ha_cluster;
-\if :unnamed
-    SELECT ha_bootstrap();
-    \set VERBOSITY sqlstate
-    SELECT ha_bootstrap();
-    \set VERBOSITY default
-\endif
+SELECT ha_status();
+
+-- This database was made by a user, so no call can join.  All refusals are reported together.
+SELECT ha_join('no invitation', 'db1');
+SELECT ha_join(NULL, '');
+CREATE ROLE regress_ha_granted;
+GRANT EXECUTE ON FUNCTION ha_invite, ha_join TO regress_ha_granted;
+SET ROLE regress_ha_granted;
+SELECT ha_join('no invitation');
+SELECT ha_invite();
+RESET ROLE;
+DROP OWNED BY regress_ha_granted;
+DROP ROLE regress_ha_granted;
+SELECT ha_invite();
 
 -- A failover needs a standby of a cluster.
 \set VERBOSITY sqlstate

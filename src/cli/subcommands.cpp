@@ -74,6 +74,8 @@ std::span<const Subcommand> subcommands() {
         {"upgrade step", COMMAND(upgrade_step_command), "Used by upgrade on the other hosts"},
         {"set", COMMAND(set_command), "Show or change pg_ha's protocol settings"},
         {"invite", COMMAND(invite_command), "Print the invitation that join needs"},
+        {"prepare invite", COMMAND(prepare_invite_command), "Used by the server for ha_invite()"},
+        {"prepare join", COMMAND(prepare_join_command), "Used by the server for ha_join()"},
         {"clone", LONG_COMMAND(clone_command), "Create the data directory of a new standby"},
         {"haproxy", COMMAND(haproxy_command), "Print a configuration for HAProxy"},
         {"uri", COMMAND(uri_command), "Print connection strings for applications"},

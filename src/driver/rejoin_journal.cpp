@@ -92,6 +92,12 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
         j.candidates[name.substr(10)] = value;
     else if (name.starts_with("parameter."))
         j.parameters[name.substr(10)] = value;
+    else if (name.starts_with("file."))
+        j.files[name.substr(5)] = value;
+    else if (name == "old_server")
+        j.old_server = value;
+    else if (name == "extension_files")
+        j.extension_files = value;
     else if (name == "phase")
         j.phase = phase(value);
     else if (name == "postmaster")
@@ -184,8 +190,16 @@ std::string to_text(const RejoinJournal &j) {
         add("own_segments", j.own_segments);
     if (j.needed && begun)
         add("needed", "1");
-    for (const auto &[name, value] : j.candidates)
-        add("candidate." + name, value);
+    if (j.joins()) {
+        add("old_server", j.old_server);
+        add("extension_files", j.extension_files);
+    }
+    if (begun) // the secret and the password of a join stay no longer than it needs them
+        for (const auto &[path, text] : j.files)
+            add("file." + path, text);
+    if (begun || !j.joins())
+        for (const auto &[name, value] : j.candidates)
+            add("candidate." + name, value);
     for (const auto &[name, value] : j.parameters)
         add("parameter." + name, value);
     if (!j.restore_command.empty() && begun)

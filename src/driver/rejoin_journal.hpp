@@ -80,6 +80,11 @@ struct RejoinJournal {
     std::map<std::string, std::string> parameters; // that a standby must not have lower than its primary
     bool needed = false;                           // only from a server of release 1.1, which does not vote meanwhile: the primary needs its vote
     std::string restore_command;                   // how this server reads its archive; empty: not at all
+    // -- written for ha_join()
+    std::string old_server;                   // the directory that will keep the old server; empty: a member's rejoin
+    std::string extension_files;              // the relations that are not user data (member/user_data.hpp)
+    std::map<std::string, std::string> files; // to write after the copy, by path; they include the secret
+    bool joins() const { return !old_server.empty(); }
     // -- written by the helper
     std::string aside;           // directory that keeps the diverged WAL
     unsigned rewinds = 0;        // times pg_rewind was started ...

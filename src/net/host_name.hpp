@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What a member may advertise as its address.
+// What a member may advertise as its address, and the name that it takes from its host.
 #pragma once
 
 #include <algorithm>
+#include <string>
 #include <string_view>
 
 namespace pg_ha {
@@ -15,5 +16,10 @@ inline bool is_host(std::string_view text) noexcept {
     return !text.empty() && text.size() <= 255 && text.find_first_not_of(allowed) == std::string_view::npos &&
            !has_port;
 }
+
+std::string host_name();
+
+// "db1" of db1.example.com, "10-0-0-1" of an address: its first part may be that of all.
+std::string name_of_host(std::string host);
 
 } // namespace pg_ha

@@ -27,7 +27,6 @@ namespace pg_ha::rejoin {
 
 namespace {
 
-std::string old_directory(const RejoinJournal &j) { return j.data_directory + "/pg_ha.old"; }
 std::string notes_directory(const RejoinJournal &j) { return j.data_directory + "/pg_ha.places"; }
 std::string manifest(const RejoinJournal &j) { return j.data_directory + "/pg_ha.manifest"; }
 
@@ -136,7 +135,7 @@ void give_up_identity(const std::string &data, const std::string &state_director
 }
 
 // A link leaves `old` only after its files have gone, so a repetition cannot remove the copy's files.
-void empty_outer_directories(const std::string &old, const ServerData &copy) {
+void empty_outer_directories(const std::string &old, const ServerData &copy, bool keeps_wal) {
     for (const auto &[oid, directory] : tablespaces_here(old))
         remove_directories_of_version(directory, copy.major);
     os::remove_tree(old + "/pg_tblspc");
@@ -144,14 +143,18 @@ void empty_outer_directories(const std::string &old, const ServerData &copy) {
     const auto wal = copy.outer.find("pg_wal");
     if (wal == copy.outer.end() || !os::exists(copy.part_of(wal->second)) || !os::exists(old + "/pg_wal"))
         return;
+    if (keeps_wal)
+        os::make_directory(old + old_wal, 0700);
     for (const std::string &file : os::entries(wal->second))
         if (is_made_in_pg_wal(file))
-            os::remove_tree(wal->second + "/" + file);
+            keeps_wal ? move_entry(file, wal->second, old + old_wal) : os::remove_tree(wal->second + "/" + file);
     os::sync_directory(wal->second);
     os::move(old + "/pg_wal", copy.place + "/pg_wal"); // the link as it was
 }
 
 } // namespace
+
+std::string old_directory(const RejoinJournal &j) { return j.data_directory + "/pg_ha.old"; }
 
 OuterDirectories find_clone_places(const std::string &data, const std::vector<Tablespace> &tablespaces) {
     OuterDirectories here = outer_directories(data), places;
@@ -200,12 +203,12 @@ void swap_clone(const RejoinJournal &journal, const std::string &state_directory
         os::move(hidden, old_directory(journal));
     }
     if (os::exists(copy.place)) {
-        if (!is_copy_of_elected_primary(os::read_text(copy.place + "/backup_label"), journal, state_directory))
+        if (!journal.joins() && !is_copy_of_elected_primary(os::read_text(copy.place + "/backup_label"), journal, state_directory))
             give_up_identity(data, state_directory);
         os::move(copy.place, hidden);
     }
     copy.place = hidden;
-    empty_outer_directories(old_directory(journal), copy);
+    empty_outer_directories(old_directory(journal), copy, journal.joins());
     // Only the copy's links know the primary's OIDs for certain: see known_tablespaces().
     copy.outer = outer_directories(hidden);
     for (auto &[name, directory] : copy.outer)

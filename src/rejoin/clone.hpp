@@ -26,6 +26,9 @@ void make_clone(const RejoinJournal &journal);
 // May be cut off anywhere and called again.  Afterwards the data directory holds the copy.  The server keeps
 // its identity where clone_origin.hpp allows that.
 void swap_clone(const RejoinJournal &journal, const std::string &state_directory);
+// Where swap_clone() leaves the old server. In a join, it moves the WAL of a separate pg_wal to `old_wal` in there.
+std::string old_directory(const RejoinJournal &journal);
+inline constexpr const char *old_wal = "/pg_wal.kept";
 // The old server, and what an unfinished copy has left.
 void remove_clone_leftovers(const RejoinJournal &journal);
 

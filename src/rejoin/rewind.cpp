@@ -23,6 +23,7 @@
 #include "driver/state_file.hpp"
 #include "file_lengths.hpp"
 #include "fork_wal.hpp"
+#include "join.hpp"
 #include "member/flush.hpp"
 #include "os/file_system.hpp"
 #include "os/files.hpp"
@@ -344,6 +345,8 @@ void Work::begin_clone(const std::string &why) {
 // As often as it takes, if there is no way back.
 void Work::clone() {
     tell_ = {}; // make_clone() tells what it does
+    if (journal_.joins())
+        require_empty_server(journal_);
     for (int pause = 1;;) {
         try {
             const os::Interruption watch = watch_term(state_, journal_.primary);
@@ -380,13 +383,17 @@ void Work::clone() {
 void Work::swap() {
     enter(RejoinPhase::swapping);
     swap_clone(journal_, state_);
+    if (journal_.joins())
+        finish_join(journal_);
     try {
         remove_clone_leftovers(journal_);
         remove_kept(places());
     } catch (const std::runtime_error &error) {
         os::say(error.what());
     }
-    if (journal_.aside.empty())
+    if (journal_.joins())
+        journal_.text = "cloned from the primary for ha_join(); the old data directory is at " + journal_.old_server;
+    else if (journal_.aside.empty())
         journal_.text = "re-cloned from the primary: " + journal_.text;
     else
         journal_.text = "re-cloned from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +

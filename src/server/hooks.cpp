@@ -30,6 +30,7 @@
 #include "session/admission.hpp"
 #include "session/cancelled_wait.hpp"
 #include "session/fence.hpp"
+#include "session/join.hpp"
 #include "session/reservation_gates.hpp"
 #include "session/reservations.hpp"
 #include "session/restart_notice.hpp"
@@ -41,6 +42,7 @@
 #include "shared/control_file.hpp"
 #include "shared/damage.hpp"
 #include "shared/drain.hpp"
+#include "shared/invitation_mask.hpp"
 #include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
 #include "shared/stream_error.hpp"
@@ -130,6 +132,7 @@ void on_log_message(ErrorData *message) {
         message->output_to_server = false;
         return;
     }
+    mask_invitation_in_message(message); // before other libraries see it
     // The startup process logs the state of the control file before it reads any WAL. No other hook runs that early:
     // after a clean shutdown it waits for WAL, and can be promoted, before redo starts. A message below LOG may come
     // before PostgreSQL has installed its signal handlers.
@@ -164,6 +167,7 @@ void on_authentication(Port *port, int status) {
 // ---- statements ----
 
 [[gnu::hot]] void on_analysis(ParseState *state, Query *query, QueryJumble *jumble) {
+    mask_invitation_in_statement(); // before pg_stat_statements copies the text
     note_analysis(state, query);
     if (previous.analysis != nullptr)
         previous.analysis(state, query, jumble);
@@ -264,6 +268,9 @@ void on_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state)
 // PostgreSQL calls other libraries itself: those loaded after pg_ha come before this function.
 [[gnu::hot]] void on_transaction_event(XactEvent event, void * /*argument*/) {
     note_table_locks(event); // its WAL precedes the commit mark and the fence
+    if (event == XACT_EVENT_ABORT)
+        mask_invitation_in_activity();
+    join_at_transaction_end(event);
     config::at_transaction_end(event);
     request_scan_at_commit(event);
     wait_for_upgrade(event);

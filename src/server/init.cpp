@@ -20,6 +20,7 @@
 #include "session/rewind_source.hpp"
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
+#include "start/default_identity.hpp"
 #include "start/layout_check.hpp"
 #include "start/library_guard.hpp"
 #include "start/recovery_limits.hpp"
@@ -144,6 +145,7 @@ void _PG_init(void) {
         return register_workers();
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
+    set_default_identity();
     repository_export_directory();
     install_hooks();
     restart_install();

@@ -8,6 +8,7 @@
 #include "driver/repository_file.hpp"
 #include "driver/state_file.hpp"
 #include "libraries.hpp"
+#include "member/user_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "pgdg.hpp"
@@ -65,9 +66,6 @@ LocalServer debian_server(const std::string &cluster) {
     server.directory = server.setting("data_directory").value_or("/var/lib/postgresql/" + cluster);
     return server;
 }
-
-// PostgreSQL's own files have lower numbers.
-bool is_made_by_user(const std::string &name) { return std::strtoul(name.c_str(), nullptr, 10) >= 16384; }
 
 // postmaster.pid.  What the server has not written yet is empty.
 struct LockFile {
@@ -343,17 +341,7 @@ void remove_new_server(const LocalServer &server) {
     must({"/usr/bin/pg_dropcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1)}, "could not remove " + server.name());
 }
 
-bool holds_data(const LocalServer &server) {
-    const std::string databases = server.directory + "/base", tablespaces = server.directory + "/pg_tblspc";
-    if (!os::exists(databases))
-        return false;
-    for (const std::string &database : os::entries(databases)) {
-        const std::vector<std::string> files = os::entries(databases + "/" + database);
-        if (is_made_by_user(database) || std::any_of(files.begin(), files.end(), is_made_by_user))
-            return true;
-    }
-    return !os::entries(tablespaces).empty();
-}
+bool holds_data(const LocalServer &server) { return !find_user_data(server.directory).empty(); }
 
 bool is_running(const LocalServer &server) {
     return os::exists(server.directory + "/PG_VERSION") &&

@@ -4,13 +4,11 @@
 #pragma once
 
 #include "client/conninfo.hpp"
+#include "driver/members_role.hpp"
 
 #include <string>
 
 namespace pg_ha::cli {
-
-// The role that pg_hactl create makes, by which members stream, rewind and clone.
-inline constexpr const char *members_role = "ha_replicator";
 
 bool demands_tls(const Conninfo &login);
 

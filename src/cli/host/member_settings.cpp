@@ -5,17 +5,14 @@
 #include "client/failure.hpp"
 #include "libraries.hpp"
 #include "net/addresses.hpp"
-#include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "client/session.hpp"
 #include "reach.hpp"
 
 #include <algorithm>
 #include <cstdlib>
-#include <fcntl.h>
 #include <iterator>
 #include <regex>
-#include <sys/stat.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
@@ -25,17 +22,6 @@ namespace {
 constexpr int few = 5;             // two members and a clone need more
 constexpr int default_workers = 8; // max_worker_processes
 
-// "db1" of db1.example.com, "10-0-0-1" of an address: its first part may be that of all.
-std::string name_of_host(std::string host) {
-    if (is_network(host + "/0"))
-        std::replace_if(
-            host.begin(), host.end(), [](char c) { return c == '.' || c == ':'; }, '-');
-    host = host.substr(0, host.find('.'));
-    for (char &c : host)
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return host;
-}
-
 // It listens on this host only, although it advertises another address.
 bool needs_wider_listening(const std::string &listens, const std::string &advertised) {
     const std::vector<std::string> hosts = path_entries(listens);
@@ -44,15 +30,6 @@ bool needs_wider_listening(const std::string &listens, const std::string &advert
 }
 
 bool is_cluster_name_tag(const std::string &tag) { return std::regex_search(tag, std::regex("^scope\\s*=")); }
-
-// The space is reserved first, so that a full disk cannot leave half a file.
-void write_in_place(const std::string &file, const std::string &text) {
-    const Fd fd(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
-    const auto size = static_cast<off_t>(text.size());
-    if (fd.get() < 0 || (size > 0 && (errno = ::posix_fallocate(fd.get(), 0, size)) != 0) || !write_at(fd.get(), text, 0) ||
-        ::ftruncate(fd.get(), size) != 0 || ::fsync(fd.get()) != 0)
-        fail("write", file);
-}
 
 // A colon would end the field.
 std::string field(const std::string &value) {
@@ -66,12 +43,6 @@ std::string field(const std::string &value) {
 }
 
 } // namespace
-
-std::string host_name() {
-    char name[256] = "";
-    ::gethostname(name, sizeof name - 1);
-    return name;
-}
 
 ReadSetting settings_of(const LocalServer &server) {
     return [server, known = std::make_shared<std::map<std::string, std::optional<std::string>>>()](const std::string &name) {
@@ -199,9 +170,11 @@ std::string password_file(const LocalServer &server, const Settings &asked) {
     return (place == asked.end() ? server.state_directory() : place->second) + "/password";
 }
 
+std::string password_line(const std::string &role, const std::string &password) { return "*:*:*:" + field(role) + ":" + field(password) + "\n"; }
+
 void write_password(const std::string &file, const std::string &role, const std::string &password) {
     make_state_directory(file.substr(0, file.rfind('/')));
-    os::write_file(file, "*:*:*:" + field(role) + ":" + field(password) + "\n");
+    os::write_file(file, password_line(role, password));
 }
 
 std::string password_in(std::string text) {
@@ -220,19 +193,6 @@ std::string listed(const Settings &settings) {
     for (const auto &[name, value] : settings)
         text += "\n    " + name + " = " + (std::regex_search(value, secret) ? "..." : value);
     return text;
-}
-
-void write_configuration(const std::string &file, const std::string &text) {
-    struct stat info;
-    const std::string place = os::real_path(file); // it may be a link to where somebody manages it
-    if (::stat(place.c_str(), &info) != 0)
-        throw Failure("could not access \"" + place + "\"");
-    // A new file would have another owner or group, or cannot be made there.
-    if (info.st_uid != ::geteuid() || (info.st_gid != ::getegid() && !::group_member(info.st_gid)) || ::access(parent_of(place).c_str(), W_OK) != 0)
-        return write_in_place(place, text);
-    os::write_file(place, text);
-    if (::chown(place.c_str(), info.st_uid, info.st_gid) != 0 || ::chmod(place.c_str(), info.st_mode & 0777) != 0)
-        throw Failure("could not change the mode of \"" + place + "\"");
 }
 
 void check_can_write(const std::string &path, const std::string &hint) {

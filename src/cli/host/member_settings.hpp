@@ -7,7 +7,9 @@
 
 #include "client/session.hpp"
 #include "local_server.hpp"
+#include "member/configuration_file.hpp"
 #include "member_login.hpp"
+#include "net/host_name.hpp"
 
 #include <functional>
 #include <map>
@@ -47,16 +49,15 @@ std::vector<std::string> missing_rules(const ClientRules &theirs, const ClientRu
 
 // Of the members' role.
 std::string password_file(const LocalServer &server, const Settings &asked);
+std::string password_line(const std::string &role, const std::string &password);
 void write_password(const std::string &file, const std::string &role, const std::string &password);
 std::string password_in(std::string text); // of such a file; empty: there is none
 
 // Those that the server's files do not say already.
 Settings missing_settings(const LocalServer &server, Settings settings);
-std::string listed(const Settings &settings);                               // for a screen, each in a line; no secrets
-void write_configuration(const std::string &file, const std::string &text); // keeps its owner and mode
+std::string listed(const Settings &settings); // for a screen, each in a line; no secrets
 // Throws Failure unless the server's user can write or create this file or directory.
 void check_can_write(const std::string &path, const std::string &hint);
 inline constexpr const char *hint_for_state_directory = "Create the state directory for that user, or name another with -c pg_ha.state_directory=DIRECTORY.";
-std::string host_name();
 
 } // namespace pg_ha::cli

@@ -37,6 +37,9 @@ struct CloneOptions : CopyOptions {
     // Restore the cluster's newest backup if that is possible, instead of copying the source.
     bool prefers_backup = false;
 
+    // For ha_join(): the server keeps its own configuration files, also those in the data directory.
+    bool in_place = false;
+
     bool restored = false;
     bool check_only = false;
     bool no_sync = false;

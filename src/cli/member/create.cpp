@@ -61,14 +61,12 @@ void check_can_be_primary(const ReadSetting &planned) {
         throw Failure("pg_ha.failover_priority is 0, but the first member has to be the primary", "Add -c pg_ha.failover_priority=100.");
 }
 
-struct Plan {
-    std::string role, password_file;
-    bool own_role = false;               // ours to make
+struct Plan : FirstLogin {
+    std::string password_file;
     Settings settings;                   // that are missing
     std::string targets;                 // of a recovery that is over, to be removed
     std::set<std::string> of_other_host; // to be removed as well
     std::string auto_conf;               // as it has to be
-    HbaChange hba;
 };
 
 // Names those in postgresql.auto.conf.  Elsewhere they are the administrator's.
@@ -82,20 +80,6 @@ std::string old_targets(const LocalServer &server) {
             throw Failure(name + " is set in the configuration of " + server.name() + ": as a standby it would stop replay at that target",
                           "Remove it from \"" + server.config_file + "\", or from the file that is included there, restart the server, and run the same command again.");
     return names;
-}
-
-// Sets the role and the lines of pg_hba.conf.  Returns pg_ha.replication_conninfo.
-std::string plan_login(Plan &plan, const ReadSetting &planned, const CreateOptions &options) {
-    const std::string wanted = planned("pg_ha.replication_conninfo").value_or("");
-    Conninfo login = login_of_first_member(wanted, plan.password_file);
-    plan.role = login.get("user");
-    plan.own_role = plan.role == members_role && login.get("passfile") == plan.password_file;
-    if (!plan.role.empty())
-        plan.hba = plan_hba_change(planned, {plan.role, options.networks, {}, login});
-    // A missing sslmode stays missing: PGSSLMODE or a service file may have a stricter one.
-    if (std::ranges::count(plan.hba.rules, "hostssl", &HbaRule::type) > 0 && !login.get("sslmode").empty() && !demands_tls(login))
-        login.set("sslmode", "require");
-    return Conninfo(login.text()).text() == Conninfo(wanted).text() ? wanted : login.text();
 }
 
 // Everything that can be checked without a session.  Changes nothing.
@@ -115,7 +99,10 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, bool mem
     else if (const std::string name = cluster_name_in(in_files("pg_ha.tags").value_or("")); !name.empty() && cluster_name_in(tags).empty())
         settings["pg_ha.tags"] = with_cluster_name(tags, name);
     plan.password_file = password_file(server, options.settings);
-    refusals.check([&] { settings["pg_ha.replication_conninfo"] = plan_login(plan, planned, options); });
+    refusals.check([&] {
+        static_cast<FirstLogin &>(plan) = plan_first_login(planned, plan.password_file, options.networks);
+        settings["pg_ha.replication_conninfo"] = plan.conninfo;
+    });
     plan.settings = settings;
     std::erase_if(plan.settings, [&](const auto &setting) { return present(setting.first) == setting.second; });
     refusals.check([&] { plan.targets = old_targets(server); });
@@ -144,15 +131,8 @@ void make_role(Session &session, const Plan &plan, bool exists, Undo &undo) {
         write_password(plan.password_file, plan.role, make_password());
     session.ask((exists ? "ALTER ROLE " : "CREATE ROLE ") + plan.role + " REPLICATION LOGIN PASSWORD '" +
                 session.scrambled(password_in(os::read_text(plan.password_file)), plan.role) + "'");
-    // To see the cluster, to be asked for its files by those who join and by doctor, and for pg_rewind.
-    session.ask("GRANT CONNECT ON DATABASE postgres TO " + plan.role);
-    session.ask("GRANT pg_monitor TO " + plan.role);
-    session.ask("GRANT SELECT ON pg_catalog.pg_hba_file_rules, pg_catalog.pg_ident_file_mappings, pg_catalog.pg_file_settings TO " + plan.role);
-    session.ask("GRANT EXECUTE ON FUNCTION pg_catalog.pg_hba_file_rules(), pg_catalog.pg_ident_file_mappings(), "
-                "pg_catalog.pg_show_all_file_settings(), pg_catalog.pg_ls_dir(text,boolean,boolean), "
-                "pg_catalog.pg_stat_file(text,boolean), pg_catalog.pg_read_binary_file(text), "
-                "pg_catalog.pg_read_binary_file(text,bigint,bigint,boolean) TO " +
-                plan.role);
+    for (const std::string privilege : members_privileges)
+        session.ask("GRANT " + privilege + " TO " + plan.role);
 }
 
 // Returns its schema, quoted and with a dot.
@@ -171,7 +151,7 @@ std::string make_extension(Session &session, const Plan &plan) {
         session.ask(move_defaults, {"0", owner});
     }
     std::string schema = session.required_schema();
-    if (plan.own_role)
+    if (plan.is_own_role)
         session.ask("GRANT USAGE ON SCHEMA " + schema.substr(0, schema.size() - 1) + " TO " + plan.role);
     return schema;
 }
@@ -186,7 +166,7 @@ void start_cluster(const Steps &steps, Session *session, const Plan &plan, Undo 
         // The site's event triggers may forbid DDL, or need their search_path.
         session->ask("SET LOCAL session_replication_role = replica");
     }
-    if (plan.own_role)
+    if (plan.is_own_role)
         steps.take(role_exists ? "set the password and the privileges of the role " + plan.role
                                : "create the role " + plan.role + " for connections between members, with its own password",
                    [&] { make_role(*session, plan, role_exists, undo); });
@@ -328,6 +308,21 @@ void warn_of_members_login(const LocalServer &server) {
 }
 
 } // namespace
+
+FirstLogin plan_first_login(const ReadSetting &planned, const std::string &password_file, const std::vector<std::string> &networks) {
+    const std::string wanted = planned("pg_ha.replication_conninfo").value_or("");
+    Conninfo login = login_of_first_member(wanted, password_file);
+    FirstLogin plan;
+    plan.role = login.get("user");
+    plan.is_own_role = plan.role == members_role && login.get("passfile") == password_file;
+    if (!plan.role.empty())
+        plan.hba = plan_hba_change(planned, {plan.role, networks, {}, login});
+    // A missing sslmode stays missing: PGSSLMODE or a service file may have a stricter one.
+    if (std::ranges::count(plan.hba.rules, "hostssl", &HbaRule::type) > 0 && !login.get("sslmode").empty() && !demands_tls(login))
+        login.set("sslmode", "require");
+    plan.conninfo = Conninfo(login.text()).text() == Conninfo(wanted).text() ? wanted : login.text();
+    return plan;
+}
 
 bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     const Steps steps(options.dry_run);

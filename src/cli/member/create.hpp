@@ -18,4 +18,13 @@ struct CreateOptions : SetupOptions {
 bool create_cluster(const CreateOptions &options, const LocalServer &server); // true: new settings wait for a restart; throws Failure
 int run_create(CreateOptions options);                                        // throws Failure
 
+// How other members will log in to the first one.
+struct FirstLogin {
+    std::string role;
+    bool is_own_role = false; // pg_ha creates it
+    std::string conninfo;     // for pg_ha.replication_conninfo
+    HbaChange hba;
+};
+FirstLogin plan_first_login(const ReadSetting &planned, const std::string &password_file, const std::vector<std::string> &networks);
+
 } // namespace pg_ha::cli

@@ -12,6 +12,7 @@
 #include "client/failure.hpp"
 #include "host_software.hpp"
 #include "invitation.hpp"
+#include "member/replacement.hpp"
 #include "member_router.hpp"
 #include "net/addresses.hpp"
 #include "net/member_request.hpp"
@@ -63,7 +64,9 @@ struct Join {
     // Only with --unattended.
     std::vector<MemberInfo> members{};
 
-    bool configured() const { return keeps_data || !server.debian.empty(); }
+    bool in_place = false; // for ha_join()
+
+    bool configured() const { return keeps_data || in_place || !server.debian.empty(); }
 };
 
 // A standby must not have less than its primary.
@@ -140,12 +143,13 @@ CloneOptions clone_options(const Join &join) {
     CloneOptions clone;
     static_cast<CopyOptions &>(clone) = join.options;
     clone.directory = server.directory;
-    clone.config_file = server.debian.empty() || !server.exists() ? "" : server.config_file;
+    clone.in_place = join.in_place;
+    clone.config_file = !join.in_place && (server.debian.empty() || !server.exists()) ? "" : server.config_file;
     clone.secret = join.invitation.secret;
     clone.restored = join.keeps_data;
     clone.caller_starts = true;
     clone.prefers_backup = join.options.unattended && !join.keeps_data && clone.source.empty() && clone.mapping.empty();
-    if (clone.wal_directory.empty() && !join.keeps_data)
+    if (clone.wal_directory.empty() && !join.keeps_data && !join.in_place)
         clone.wal_directory = join.aside ? join.aside->vacated_wal_directory() : former_wal_directory(server.directory);
     Settings own = join.keeps_data ? Settings{} : own_settings(server);
     const std::set<std::string> foreign = settings_of_other_host(server, join.options.settings);
@@ -242,7 +246,7 @@ void check_files_set_aside(Join &join) {
 void check_data(Join &join, NewServer &server) {
     if (!join.keeps_data) {
         join.refusals.check([&] { check_lost_and_found(join.server.directory); });
-        const CloneTarget target(join.server.directory + (join.aside ? "/pg_hactl.copy" : "")); // that place is free, as this one will be
+        const CloneTarget target(join.server.directory + (join.aside || join.in_place ? "/pg_hactl.copy" : "")); // that place is free, as this one will be
         return check_copy(server.source, join.clone, target, join.aside && !join.aside->vacated_wal_directory().empty() ? join.clone.wal_directory : "");
     }
     const bool running = is_running(join.server);
@@ -254,7 +258,7 @@ void check_data(Join &join, NewServer &server) {
 }
 
 // Everything that can be checked, with nothing written yet.
-void check(Join &join) {
+NewServer check(Join &join) {
     const std::string setting = "pg_ha.replication_conninfo", &role = join.invitation.role;
     Settings &settings = join.clone.settings;
     const std::string own = overlay(settings, settings_of(join.server))(setting).value_or("");
@@ -280,8 +284,9 @@ void check(Join &join) {
     settings[setting] = login.text();
     join.secret_file = server.secret.path;
 
-    refusals.check([&] { check_log_file(join.server); });
-    if (join.configured() && is_running(join.server))
+    if (!join.in_place)
+        refusals.check([&] { check_log_file(join.server); });
+    if (join.configured() && !join.in_place && is_running(join.server))
         refusals.check([&] { check_would_start(join.server); });
     if (join.options.checks_address)
         refusals.check([&] { check_own_address(settings_of(server), join.server); });
@@ -297,6 +302,7 @@ void check(Join &join) {
     }
     refusals.check([&] { compare_software(source); });
     warn_of_differences(join.server, server, role);
+    return server;
 }
 
 void check_is_empty(const LocalServer &server) {
@@ -564,6 +570,21 @@ void join_unattended(const LocalServer &server, const JoinOptions &options) {
 }
 
 } // namespace
+
+void check_join_in_place(const LocalServer &server, const JoinOptions &options, const Refusals &earlier,
+                         const std::function<void(NewServer &, const HbaChange &)> &then) {
+    Join join{server, options, false, {}, options.own_invitation.value()};
+    join.in_place = true;
+    join.refusals = earlier;
+    join.clone = clone_options(join);
+    if (const std::string mount_point = find_inner_mount_point(server.directory); !mount_point.empty())
+        join.refusals.add(Failure("\"" + mount_point + "\" is a file system of its own", "Mount it elsewhere, and put a symbolic link in its place."));
+    std::optional<NewServer> member;
+    join.refusals.check([&] { member.emplace(check(join)); });
+    join.refusals.raise();
+    member->to_write["pg_ha.replication_conninfo"] = join.clone.settings.at("pg_ha.replication_conninfo");
+    then(*member, join.hba);
+}
 
 int run_join(JoinOptions options) {
     const LocalServer server = find_local_server(options.directory);

@@ -10,6 +10,7 @@
 #include "clone.hpp"
 #include "core/configuration.hpp"
 #include "invitation.hpp"
+#include "new_server.hpp"
 #include "setup.hpp"
 
 namespace pg_ha::cli {
@@ -28,6 +29,11 @@ struct JoinOptions : SetupOptions, CopyOptions {
     unsigned timeout = 3600; // seconds for which an unattended join tries again; 0: no limit
 };
 int run_join(JoinOptions options); // throws Failure
+
+// For ha_join(): runs the checks of a join that keeps the server's configuration files. Throws Failure with these and
+// the `earlier` refusals, or calls `then`.
+void check_join_in_place(const LocalServer &server, const JoinOptions &options, const Refusals &earlier,
+                         const std::function<void(NewServer &, const HbaChange &)> &then);
 
 JoinOptions parse_join(CommandLine &line);
 

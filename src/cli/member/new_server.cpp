@@ -71,9 +71,9 @@ void take_port_of_environment(NewServer &server) {
         server.to_write.emplace("port", port.text(0, "setting"));
 }
 
-// Writes the cluster-wide values that the first start needs where the config worker will replace them.  The server's own values
+// Adds the cluster-wide values that the first start needs where the config worker will replace them.  The server's own values
 // of those settings would override them, so they move as the worker moves them.  Returns `auto_conf` without these.
-std::string write_cluster_wide(const NewSettings &settings, const std::string &auto_conf) {
+std::string add_cluster_wide(FileTexts &files, const NewSettings &settings, const std::string &auto_conf) {
     const std::string &config = settings.config_file();
     const std::string managed = parent_of(config) + "/" + cluster_conf_name, old = os::read_for_edit(managed);
     const Settings in_auto_conf = values_in(auto_conf);
@@ -86,9 +86,9 @@ std::string write_cluster_wide(const NewSettings &settings, const std::string &a
     }
     const std::string with_block = with_include_block(os::read_for_edit(config), own);
     if (!std::ranges::includes(values_in(old), settings.cluster_wide())) // without a version, the file counts as outdated
-        os::write_file(managed, edit_settings(without_settings(old, {"pg_ha.config_version"}), settings.cluster_wide()));
+        files.emplace_back(managed, edit_settings(without_settings(old, {"pg_ha.config_version"}), settings.cluster_wide()));
     if (with_block != os::read_for_edit(config))
-        write_configuration(config, with_block);
+        files.emplace_back(config, with_block);
     return without_settings(auto_conf, names);
 }
 
@@ -147,14 +147,21 @@ void check_new_server(NewServer &server) {
 
 void write_secret(NewServer &server) { write_secret(server.secret, state_directory_of(server)); }
 
-void write_settings(const std::string &directory, const NewServer &server) {
-    const std::string file = directory + "/postgresql.auto.conf";
-    std::string text = os::read_for_edit(file);
+FileTexts files_with_settings(const std::string &directory, std::string text, const NewServer &server) {
     if (!server.options.restored)
         text = without_settings(text, not_for_this_server(text, server));
     text = edit_settings(text, server.to_write);
-    os::write_file(file, server.settings.cluster_wide().empty() ? text : write_cluster_wide(server.settings, text));
-    os::write_file(directory + "/standby.signal", "");
+    FileTexts files;
+    if (!server.settings.cluster_wide().empty())
+        text = add_cluster_wide(files, server.settings, text);
+    files.emplace_back(directory + "/postgresql.auto.conf", text);
+    files.emplace_back(directory + "/standby.signal", "");
+    return files;
+}
+
+void write_settings(const std::string &directory, const NewServer &server) {
+    for (const auto &[path, text] : files_with_settings(directory, os::read_for_edit(directory + "/postgresql.auto.conf"), server))
+        (path == server.settings.config_file() ? write_configuration : os::write_file)(path, text);
     os::remove_tree(directory + "/recovery.signal");
 }
 

@@ -34,6 +34,9 @@ void write_secret(NewServer &server);     // before the directory is whole: a me
 // postgresql.auto.conf and standby.signal in a directory that no server has opened yet.  What tells the source from other
 // servers does not come along.  Cluster-wide values go beside postgresql.conf instead.
 void write_settings(const std::string &directory, const NewServer &server);
+// The paths and contents that it writes, if the copy's postgresql.auto.conf has this text.
+using FileTexts = std::vector<std::pair<std::string, std::string>>;
+FileTexts files_with_settings(const std::string &directory, std::string text, const NewServer &server);
 void tell_what_is_next(NewServer &server);
 
 } // namespace pg_ha::cli

@@ -67,12 +67,6 @@ std::string value_in(const std::string &line) {
     return value;
 }
 
-// Empty if the role may not read it.  The file need not be valid in any encoding.
-std::string auto_conf_of(Session &server) {
-    const auto file = server.try_ask("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file('postgresql.auto.conf'), 'hex') AS digits");
-    return file ? from_hexadecimal(file->text(0, "digits")) : "";
-}
-
 std::map<std::string, std::string> settings_where(Session &server, const std::string &condition) {
     std::map<std::string, std::string> settings;
     const Answer found = server.ask("SELECT name, reset_val FROM pg_catalog.pg_settings WHERE " + condition);
@@ -88,6 +82,12 @@ std::string from_hexadecimal(const std::string &digits) {
     for (std::size_t at = 0; at < digits.size(); at += 2)
         bytes += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
     return bytes;
+}
+
+// The file need not be valid in any encoding.
+std::string source_auto_conf(Session &server) {
+    const auto file = server.try_ask("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file('postgresql.auto.conf'), 'hex') AS digits");
+    return file ? from_hexadecimal(file->text(0, "digits")) : "";
 }
 
 std::string without_settings(const std::string &text, const std::set<std::string> &names) {
@@ -200,7 +200,7 @@ NewSettings::NewSettings(const CloneOptions &options, Session &source)
     if (!config_file_.empty() && !os::exists(config_file_))
         throw Failure("configuration file \"" + config_file_ + "\" does not exist");
     const std::string inside = options.directory + "/postgresql.conf";
-    if (!options.restored && config_file_ == inside)
+    if (!options.restored && !options.in_place && config_file_ == inside)
         config_file_.clear(); // the copy brings it along
     if (options.restored && config_file_.empty() && os::exists(inside))
         config_file_ = inside;
@@ -228,7 +228,7 @@ void NewSettings::read_from_source() {
             cluster_wide_.insert(setting);
     if (options_.restored)
         return;
-    copied_ = values_in(edit_settings(auto_conf_of(source_), {}));
+    copied_ = values_in(edit_settings(source_auto_conf(source_), {}));
     std::erase_if(copied_, [](const auto &setting) { return of_one_host.contains(setting.first) || of_one_server.contains(setting.first); });
 }
 

@@ -23,6 +23,7 @@ std::set<std::string> settings_in(const std::string &text);                     
 std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes
 
 std::string from_hexadecimal(const std::string &digits); // the result of PostgreSQL's encode(..., 'hex')
+std::string source_auto_conf(Session &server);           // empty if the role may not read it
 
 // The file of the cluster-wide settings, beside postgresql.conf.
 inline constexpr const char *cluster_conf_name = "pg_ha.cluster.conf";

@@ -26,10 +26,6 @@ int next_number(const std::string &directory) {
     return number;
 }
 
-std::string next_aside(const std::string &directory) {
-    return kept_directory(directory, numbered_suffix(next_number(directory)));
-}
-
 // The data that was set aside to `place`, with its WAL directory if that was set aside as well.
 ServerData found_aside(const std::string &place, const std::string &wal_link) {
     const std::string target = os::link_target(wal_link);
@@ -44,6 +40,10 @@ std::string behind_link(const std::string &path) {
 }
 
 } // namespace
+
+std::string next_aside(const std::string &directory) {
+    return kept_directory(directory, numbered_suffix(next_number(directory)));
+}
 
 SetAside::SetAside(const std::string &directory, const std::string &wal_directory)
     : directory_(behind_link(directory)), old_{next_aside(directory_)},

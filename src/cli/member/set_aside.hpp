@@ -35,6 +35,9 @@ private:
 // Makes the server whole again if a move() or move_back() was interrupted. Does nothing otherwise.
 void undo_interrupted_set_aside(const std::string &directory);
 
+// Where the data directory will be set aside next.
+std::string next_aside(const std::string &directory);
+
 // Where the data directory was last set aside. Empty if it never was.
 std::string last_set_aside(const std::string &directory);
 

@@ -283,6 +283,7 @@ Datum ha_config_member_status(PG_FUNCTION_ARGS) {
 }
 
 Datum ha_config_check(PG_FUNCTION_ARGS) {
+    pg_ha::config::require_cluster();
     pg_ha::config::require_startable();
     PG_RETURN_VOID();
 }

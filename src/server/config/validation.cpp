@@ -312,7 +312,6 @@ void validate_unless_done(const Content &content) {
 }
 
 void require_startable() {
-    require_cluster();
     const bool is_superuser = superuser();
     raise_on_failure([=] {
         try {

@@ -11,6 +11,7 @@
 #include "shared/timeline_files.hpp"
 
 #include "shared/guc.hpp"
+#include "shared/member_addresses.hpp"
 #include "shared/own_limits.hpp"
 #include "shared/shmem.hpp"
 
@@ -33,14 +34,6 @@ using std::chrono::milliseconds;
 namespace {
 
 std::vector<std::string> listen_addresses() { return split_list(guc_listen_addresses); }
-
-std::string advertised_host() {
-    if (guc_advertise_address[0] != '\0')
-        return guc_advertise_address;
-    const std::vector<std::string> addresses = listen_addresses();
-    const bool nameless = addresses.empty() || addresses[0] == "*" || addresses[0] == "0.0.0.0" || addresses[0] == "::";
-    return nameless ? "localhost" : addresses[0];
-}
 
 DurableState fresh_state() {
     DurableState state;

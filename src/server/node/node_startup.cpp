@@ -9,11 +9,14 @@
 // Its request is taken at that moment, so until then the session may take it back.
 #include "node_worker.hpp"
 
+#include "driver/rejoin_journal.hpp"
 #include "os/descriptor.hpp"
+#include "os/signals_blocked.hpp"
 #include "router_key_file.hpp"
 #include "shared/guc.hpp"
 #include "machine.hpp"
 #include "start/rejoin.hpp"
+#include "shared/member_addresses.hpp"
 #include "shared/standing.hpp"
 
 extern "C" {
@@ -23,8 +26,10 @@ extern "C" {
 }
 
 #include <cstdio>
+#include <future>
 #include <stdexcept>
 #include <system_error>
+#include <thread>
 #include <utility>
 #include <unistd.h>
 
@@ -54,6 +59,29 @@ bool in_crash_recovery() {
     return GetRecoveryState() == RECOVERY_STATE_CRASH && access(STANDBY_SIGNAL_FILE, F_OK) != 0;
 }
 
+// As of the last probe. The probe runs in a thread, because it can block for seconds.
+std::string last_running_peer() {
+    static std::future<std::string> probe;
+    static std::string found;
+    if (probe.valid() && probe.wait_for(seconds(0)) == std::future_status::ready)
+        found = probe.get();
+    if (!probe.valid()) {
+        std::packaged_task<std::string(std::string)> task(find_running_peer);
+        probe = task.get_future();
+        const os::SignalsBlocked blocked;
+        std::thread(std::move(task), std::string(guc_peers)).detach();
+    }
+    return found;
+}
+
+std::string first_step() {
+    if (const RejoinJournal last = read_rejoin_journal(state_directory()); last.joins() && last.phase == RejoinPhase::given_up)
+        return "ha_join() has failed, and can be repeated: " + last.text;
+    if (const std::string peer = last_running_peer(); !peer.empty())
+        return "the peer at " + peer + " has one, so run SELECT ha_invite() there, and pass the result to ha_join() here";
+    return "run SELECT ha_bootstrap() on the first server, and ha_join() on each other one";
+}
+
 void require_valid(const Settings &settings) {
     for (const SettingError &error : validate(settings))
         throw std::runtime_error(error.message + ": " + error.hint);
@@ -81,7 +109,7 @@ std::string NodeWorker::why_passive() const {
         return std::string("this server is a member of a cluster, but the cluster's secret is not in \"") +
                secret_file() + "\": if the file is lost or this is a base backup, copy it from a member; the server then continues";
     if (found != Standing::member)
-        return "no cluster yet: run SELECT ha_bootstrap() here, or clone this server from a member with pg_hactl clone";
+        return "no cluster yet: " + first_step();
     if (!RecoveryInProgress() && read_state(state_directory(), echo_file_name).condition != StateCondition::valid)
         return std::string("PostgreSQL is writable and has the secret of a cluster, but no valid state in \"") +
                state_directory() + "\": restart it, and it joins as a standby";

@@ -16,8 +16,6 @@
 
 #include <array>
 #include <chrono>
-#include <sys/mman.h>
-#include <sys/wait.h>
 
 extern "C" {
 #include "access/htup_details.h"
@@ -38,8 +36,6 @@ char *guc_backup_repository = nullptr;
 namespace {
 
 constexpr std::chrono::seconds probe_timeout{90};
-constexpr long probe_poll_us = 5000;
-constexpr std::size_t probe_output_max = 4096;
 
 // The readiness check lets pgBackRest give up a connection after 10 s, so that an error comes before this timeout.
 constexpr std::chrono::seconds check_timeout{40};
@@ -107,25 +103,12 @@ private:
 // Returns the command's output, or throws it. The values in `variables` are never parsed by the shell.
 std::string run_probe_command(std::string command, const std::vector<std::string> &variables,
                               std::chrono::seconds timeout = probe_timeout) {
-    const Fd output(::memfd_create("pg_ha probe", MFD_CLOEXEC));
-    const pid_t child = output.get() < 0 ? 0 : run_shell(command.data(), variables, output.get());
-    if (child == 0)
-        throw std::runtime_error("could not start a shell");
-    end_shell_on_quit(child);
-    const auto deadline = std::chrono::steady_clock::now() + timeout;
-    int status = -1;
-    while (::waitpid(child, &status, WNOHANG) == 0) {
-        if (QueryCancelPending != 0 || ProcDiePending != 0 || ShutdownRequestPending != 0 ||
-            std::chrono::steady_clock::now() > deadline) {
-            end_shell(child);
-            throw ProbeTimeout();
-        }
-        pg_usleep(probe_poll_us);
-    }
-    std::string text = read_up_to(output.get(), probe_output_max, "the output of pgBackRest");
-    if (status != 0)
-        throw std::runtime_error(text.empty() ? "pgBackRest failed" : text);
-    return text;
+    const std::optional<ShellResult> result = run_shell_to_end(std::move(command), variables, timeout);
+    if (!result)
+        throw ProbeTimeout();
+    if (result->status != 0)
+        throw std::runtime_error(result->output.empty() ? "pgBackRest failed" : result->output);
+    return result->output;
 }
 
 struct Probe {

@@ -12,7 +12,9 @@
 #include "shared/entry.hpp"
 #include "shared/errcodes.hpp"
 #include "shared/guc.hpp"
+#include "shared/member_addresses.hpp"
 #include "shared/standing.hpp"
+#include "start/default_identity.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -45,6 +47,19 @@ void check_preconditions() {
                          "join by themselves.")));
 }
 
+// A server with a name of its own may be a restored copy, which has the original's peers and needs a new cluster.
+void check_peers() {
+    char peer[300] = "";
+    (void)run_cpp([&peer] { strlcpy(peer, find_running_peer(guc_peers).c_str(), sizeof(peer)); });
+    if (peer[0] == '\0')
+        return;
+    ereport(has_default_name() ? ERROR : WARNING,
+            (errcode(errcode_bootstrap_refused), errmsg("the peer at %s is in a cluster already", peer),
+             errdetail("ha_bootstrap() makes a second cluster, which does not share its data with the first."),
+             errhint("To add an empty server to that cluster, run SELECT ha_invite() there, and pass the result to ha_join() "
+                     "here. For a separate cluster, remove that peer from pg_ha.peers, and reload.")));
+}
+
 } // namespace
 
 } // namespace pg_ha
@@ -57,6 +72,8 @@ PGDLLEXPORT Datum ha_bootstrap(PG_FUNCTION_ARGS);
 Datum ha_bootstrap(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     check_preconditions();
+    check_peers();
+    store_default_identity();
     const Reply reply = ask_node_worker(mailbox::Bootstrap{});
     if (reply.said == Said::refused)
         ereport(ERROR, (errcode(errcode_bootstrap_refused), errmsg("the node worker could not start the cluster"), errdetail("%s", reply.text),
@@ -66,9 +83,7 @@ Datum ha_bootstrap(PG_FUNCTION_ARGS) {
         strlcpy(cluster_id, to_string(read_secret(secret_file()).cluster).c_str(), sizeof(cluster_id));
     });
     ereport(NOTICE,
-            (errmsg("next, clone this server with pg_hactl clone"),
-             errhint("Run it on the other host. The clone needs a pg_ha.node_name of its own and this server in pg_ha.peers; it "
-                     "joins when it is started.")));
+            (errmsg("next, run SELECT ha_invite() here, and pass the result to ha_join() on each other server")));
     PG_RETURN_TEXT_P(cstring_to_text(
         psprintf("cluster %s bootstrapped, this server (%s) is its primary", cluster_id, guc_node_name)));
 }

@@ -8,6 +8,7 @@
 
 #include "config/config.hpp"
 #include "orders.hpp"
+#include "restart_in_place.hpp"
 #include "shared/compat.hpp"
 #include "shared/entry.hpp"
 #include "shared/errcodes.hpp"
@@ -130,6 +131,15 @@ Datum failure_datum(const char *failure) {
     return CStringGetTextDatum(text);
 }
 
+void prepare_fallback(const Changes &changes) {
+    const Failure failure = run_cpp([&changes] { prepare_restart(changes.previous_settings->data); });
+    if (failure.failed)
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot restart in place: %s", failure.text),
+                        errhint("%s", restart_otherwise)));
+}
+
+} // namespace
+
 void require_restart_in_place() {
     if (postmaster_stops())
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("this server is already shutting down")));
@@ -144,7 +154,7 @@ void require_restart_in_place() {
                         errhint("%s", restart_otherwise)));
 }
 
-} // namespace
+void prepare_restart_in_place() { prepare_fallback(read_changes()); }
 
 } // namespace pg_ha
 
@@ -169,10 +179,7 @@ Datum ha_restart(PG_FUNCTION_ARGS) {
     (void)require_membership();
     require_restart_in_place();
     const Changes changes = read_changes();
-    const Failure failure = run_cpp([&changes] { prepare_restart(changes.previous_settings->data); });
-    if (failure.failed)
-        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot restart in place: %s", failure.text),
-                        errhint("%s", restart_otherwise)));
+    prepare_fallback(changes);
     if (lower_limits)
         require_primary(require_membership());
     ereport(LOG, (errmsg("pg_ha: restarting in place, as requested by %s", requesting_user())));

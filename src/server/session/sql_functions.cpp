@@ -208,7 +208,7 @@ void explain(const Look *seen, const char **reason, const char **hint) {
     } else {
         *reason = seen->snapshot->reason;
         if (!armed())
-            *hint = "Until ha_bootstrap() is called, commits are not fenced and there is no failover.";
+            *hint = "Until ha_bootstrap() or ha_join() is called, commits are not fenced and there is no failover.";
     }
 }
 
@@ -381,6 +381,11 @@ using namespace pg_ha;
 
 Datum ha_status(PG_FUNCTION_ARGS) {
     Look seen = look();
+    if (seen.snapshot->member_count == 0) {
+        const char *reason, *hint;
+        explain(&seen, &reason, &hint);
+        ereport(NOTICE, (errmsg("%s", reason), hint ? errhint("%s", hint) : 0));
+    }
     InitMaterializedSRF(fcinfo, 0);
     for (int i = 0; i < seen.snapshot->member_count; i++) {
         Row row = {};

@@ -274,7 +274,7 @@ void define_identity() {
                              "With observe, another tool manages this server and pg_ha changes nothing.", &guc_mode, mode_automatic, mode_values,
                              PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.node_name", "Sets the unique, permanent name of this server in its cluster.",
-                               "It is also the application_name of the server's replication connection.", &guc_node_name, "", PGC_POSTMASTER, 0,
+                               "Empty means the host name. It is also the application_name of a standby's connection.", &guc_node_name, "", PGC_POSTMASTER, 0,
                                check_node_name, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.state_directory", "Sets the directory in which the term, the vote and the cluster configuration are stored.",
                                "Empty means the data directory's name with \".pg_ha\" added.", &guc_state_directory,
@@ -291,7 +291,7 @@ void define_network() {
     DefineCustomIntVariable("pg_ha.port", "Sets the TCP port on which this server listens for other members.", nullptr, &guc_port,
                             7432, 1, 65535, PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.advertise_address", "Sets the host name or address that other members use to connect to this server.",
-                               "Empty means the first of pg_ha.listen_addresses.", &guc_advertise_address, "",
+                               "Empty means the first of pg_ha.listen_addresses, or for * this host's entry in pg_ha.peers.", &guc_advertise_address, "",
                                PGC_POSTMASTER, 0, check_advertise_address, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.peers", "Lists host:port of some or all members, to find the cluster.", nullptr,
                                &guc_peers, "", PGC_SIGHUP, 0, check_peers, nullptr, nullptr);

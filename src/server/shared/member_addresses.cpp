@@ -132,6 +132,31 @@ std::string members_file_text(const Configuration &configuration) {
     return text;
 }
 
+bool listens_everywhere() {
+    const std::vector<std::string> addresses = split_list(guc_listen_addresses);
+    return addresses.empty() || addresses[0] == "*" || addresses[0] == "0.0.0.0" || addresses[0] == "::";
+}
+
+std::string advertised_host() {
+    if (guc_advertise_address[0] != '\0')
+        return guc_advertise_address;
+    return listens_everywhere() ? "localhost" : split_list(guc_listen_addresses)[0];
+}
+
+std::string own_host_in_peers() {
+    for (const Endpoint &peer : parse_peers(guc_peers, 7432).value_or(std::vector<Endpoint>{}))
+        if (is_own_endpoint(peer, guc_port))
+            return peer.host;
+    return "";
+}
+
+std::string find_running_peer(const std::string &peers) {
+    for (const Endpoint &peer : parse_peers(peers, 7432).value_or(std::vector<Endpoint>{}))
+        if (!is_own_endpoint(peer, guc_port) && probe_member(peer) == OtherMembers::running)
+            return address_text(peer);
+    return "";
+}
+
 MembersFound probe_other_members() {
     MembersFound found;
     for (const Endpoint &peer : other_members()) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Whether a backup is being started at a member's address, where clients that list all hosts would write to it.
+// What a server without the cluster's secret can learn from addresses: which is its own, and whether other members run.
+// A backup must not be started at a member's address, where clients that list all hosts would write to it.
 #pragma once
 
 #include "core/configuration.hpp"
@@ -29,5 +30,13 @@ struct MembersFound {
 
 // Blocks for name lookups, and for up to two seconds per address of another member.
 MembersFound probe_other_members();
+
+// The address of an entry of this pg_ha.peers that is in a cluster, or empty. It blocks likewise, and any thread may
+// call it.
+std::string find_running_peer(const std::string &peers);
+
+std::string advertised_host();
+std::string own_host_in_peers(); // empty: none; blocks for name lookups
+bool listens_everywhere();       // the first of pg_ha.listen_addresses names no host
 
 } // namespace pg_ha

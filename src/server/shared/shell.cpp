@@ -1,9 +1,19 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "shell.hpp"
 
+#include "os/descriptor.hpp"
+
+extern "C" {
+#include "postgres.h"
+#include "miscadmin.h"
+#include "postmaster/interrupt.h"
+}
+
 #include <algorithm>
 #include <csignal>
 #include <spawn.h>
+#include <stdexcept>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -15,6 +25,8 @@ namespace {
 
 constexpr int end_looks = 50;
 constexpr useconds_t end_look_us = 2000;
+constexpr long shell_poll_us = 5000;
+constexpr std::size_t shell_output_max = 4096;
 
 // Ours first, and what is left of the old ones.  Without setenv: another thread may be reading them.
 std::vector<char *> environment(const std::vector<std::string> &variables) {
@@ -100,6 +112,24 @@ void end_shell_on_quit(pid_t pid) {
         sigaction(SIGQUIT, &action, &next_quit_action);
     }
     shells[is_our_child(shells[0]) ? 1 : 0] = pid;
+}
+
+std::optional<ShellResult> run_shell_to_end(std::string command, const std::vector<std::string> &variables, std::chrono::seconds timeout) {
+    const Fd output(::memfd_create("pg_ha output", MFD_CLOEXEC));
+    const pid_t child = output.get() < 0 ? 0 : run_shell(command.data(), variables, output.get());
+    if (child == 0)
+        throw std::runtime_error("could not start a shell");
+    end_shell_on_quit(child);
+    const auto deadline = std::chrono::steady_clock::now() + timeout;
+    int status = -1;
+    while (::waitpid(child, &status, WNOHANG) == 0) {
+        if (QueryCancelPending != 0 || ProcDiePending != 0 || ShutdownRequestPending != 0 || std::chrono::steady_clock::now() > deadline) {
+            end_shell(child);
+            return std::nullopt;
+        }
+        pg_usleep(shell_poll_us);
+    }
+    return ShellResult{status, read_up_to(output.get(), shell_output_max, "the output of a command")};
 }
 
 } // namespace pg_ha

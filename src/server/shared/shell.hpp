@@ -3,6 +3,8 @@
 // A shell command of the administrator's, run beside a worker that goes on.
 #pragma once
 
+#include <chrono>
+#include <optional>
 #include <string>
 #include <sys/types.h>
 #include <vector>
@@ -16,5 +18,12 @@ pid_t run_shell(char *command, const std::vector<std::string> &variables = {}, i
 void end_shell(pid_t pid);
 // SIGQUIT ends a server process without its exit callbacks. This makes it end the shell's group first.
 void end_shell_on_quit(pid_t pid);
+
+struct ShellResult {
+    int status;
+    std::string output; // the first 4 kB of both streams
+};
+// Waits for the command. Nothing if the timeout, a cancel or a shutdown has ended it. Throws std::runtime_error.
+std::optional<ShellResult> run_shell_to_end(std::string command, const std::vector<std::string> &variables, std::chrono::seconds timeout);
 
 } // namespace pg_ha

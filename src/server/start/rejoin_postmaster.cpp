@@ -52,11 +52,12 @@ pid_t voter_pid = 0; // not positive: there is none
 // What the journal says, copied to plain memory.
 struct Look {
     RejoinPhase phase;
-    bool run; // the helper has to
+    bool run;   // the helper has to
+    bool joins; // for ha_join()
 };
 
 Look look_at_journal() {
-    Look look = {RejoinPhase::none, false};
+    Look look = {RejoinPhase::none, false, false};
     bool other_version = false;
     const Failure failure = run_cpp([&look, &other_version] {
         RejoinJournal journal;
@@ -69,6 +70,7 @@ Look look_at_journal() {
         const bool ours = journal.postmaster == 0 ||
                           (journal.postmaster == PostmasterPid && journal.postmaster_started == PgStartTime);
         look.phase = journal.phase;
+        look.joins = journal.joins();
         look.run = rejoin_unfinished(journal.phase) || (journal.phase == RejoinPhase::requested && ours);
         if (look.run && journal.data_directory != DataDir)
             throw std::runtime_error("the rejoin in \"" + std::string(state_directory()) + "\" belongs to data directory \"" +
@@ -81,6 +83,11 @@ Look look_at_journal() {
                                          "which finishes it. Then change the version.")
                                : errhint("See \"Rewind and re-clone\" in docs/failover.md.")));
     return look;
+}
+
+bool is_joining() {
+    const Look look = look_at_journal();
+    return look.run && look.joins;
 }
 
 // PostgreSQL 15 has blocked them in these places; later versions let their handlers note a stop for afterwards.
@@ -177,7 +184,7 @@ void notice(int polls) {
 
 void while_waiting(int polls) {
     notice(polls);
-    if (polls % polls_between_voter_checks == 0)
+    if (polls % polls_between_voter_checks == 0 && standing() != Standing::alone)
         keep_voter_running();
 }
 
@@ -298,8 +305,10 @@ size_t read_command(char *command, size_t size) {
 
 void rejoin_at_start(RejoinVoter voter) {
     voter_main = voter;
-    const Standing found = IsUnderPostmaster ? Standing::alone : standing();
-    if (found == Standing::alone || found == Standing::copied)
+    if (IsUnderPostmaster)
+        return;
+    const Standing found = standing();
+    if (found == Standing::copied || (found == Standing::alone && !is_joining()))
         return;
     static char command[65536];
     const size_t size = read_command(command, sizeof(command));
@@ -309,7 +318,7 @@ void rejoin_at_start(RejoinVoter voter) {
     if (access(state_directory(), F_OK) != 0 || !look_at_journal().run)
         return;
     block_stops();
-    rejoin_now("to finish an interrupted rejoin");
+    rejoin_now(is_joining() ? "to join the cluster" : "to finish an interrupted rejoin");
     start_anew(command, size);
 }
 

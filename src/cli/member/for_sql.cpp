@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The subcommands that ha_invite() and ha_join() run (src/server/session/join.cpp), so that both use the checks and
+// settings of create and join. They run as the server's user, and must not depend on a superuser's login to it.
+#include "cli/host/programs.hpp"
+#include "client/failure.hpp"
+#include "client/member_password.hpp"
+#include "create.hpp"
+#include "driver/password_file.hpp"
+#include "driver/rejoin_journal.hpp"
+#include "join.hpp"
+#include "member/user_data.hpp"
+#include "net/addresses.hpp"
+#include "os/files.hpp"
+#include "own_address.hpp"
+#include "set_aside.hpp"
+#include "unattended.hpp"
+
+#include <cstdlib>
+#include <ctime>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *internal_exit_status = "0 success, 1 refused or failed, 2 no primary, 3 a server is\n"
+                                             "unreachable, 4 invalid command line.";
+
+void add_server_options(CommandLine &line, LocalServer &server) {
+    line.option("pgdata,D", "DIRECTORY", server.directory, "data directory of the server");
+    line.option("config-file", "FILE", server.config_file, "its postgresql.conf");
+}
+
+void require_server(const CommandLine &line, const LocalServer &server) {
+    if (server.directory.empty() || server.config_file.empty())
+        line.misuse("-D and --config-file are required");
+}
+
+// ---- ha_invite() ----
+
+// The server has no restart ahead, so a setting that needs one is left to the user.
+void write_first_settings(const LocalServer &server, const std::string &conninfo) {
+    Settings missing = common_settings(settings_of(server));
+    Settings settings = {{"pg_ha.replication_conninfo", conninfo}};
+    settings.insert(missing.extract("wal_keep_size"));
+    const std::string file = server.directory + "/postgresql.auto.conf";
+    write_configuration(file, edit_settings(os::read_for_edit(file), missing_settings(server, settings)));
+    if (!missing.empty())
+        std::cerr << "A member needs these lines in postgresql.conf, and a restart:" << listed(missing) << "\n";
+}
+
+int prepare_invitation(const LocalServer &server, const std::vector<std::string> &networks, bool is_first) {
+    const std::string passwords = password_file(server, {});
+    const FirstLogin login =
+        is_first || !networks.empty() ? plan_first_login(settings_of(server), passwords, networks) : FirstLogin{};
+    const bool creates_login = is_first && login.is_own_role;
+    Invitation invitation{text_of(read_secret(server.secret_file())), members_role, ""};
+    if (creates_login) {
+        if (password_in(os::read_text(passwords)).empty())
+            write_password(passwords, members_role, make_password());
+        invitation.password = password_in(os::read_text(passwords));
+        write_first_settings(server, login.conninfo);
+    } else {
+        Session member = session_with_any_password(members_login_at(server));
+        invitation.role = member.value("SELECT CURRENT_USER");
+        invitation.password = member.password();
+    }
+    if (!login.hba.rules.empty())
+        write_configuration(login.hba.file, members_block(login.hba.rules) + os::read_for_edit(login.hba.file));
+    std::cout << to_text(invitation) << "\n";
+    return exit_done;
+}
+
+// ---- ha_join() ----
+
+struct JoinRequest {
+    LocalServer server;
+    std::string hosts, name, address, extension_files, user_object;
+};
+
+// A re-clone from the primary, after which pg_ha_rejoin writes the files that pg_hactl join writes.
+RejoinJournal journal_of_join(const JoinRequest &request, const Invitation &invitation, NewServer &server,
+                              const HbaChange &hba) {
+    const std::string &data = request.server.directory;
+    const std::string state = request.server.state_directory();
+    RejoinJournal journal;
+    journal.phase = RejoinPhase::requested;
+    journal.data_directory = data;
+    journal.config_file = request.server.config_file;
+    journal.program_directory = program_directory();
+    journal.system_identifier = number(server.source.system_identifier);
+    journal.timeline = static_cast<Timeline>(number(server.source.timeline));
+    journal.clone = "ha_join() has requested it";
+    journal.by_operator = true;
+    journal.began_at = journal.at = std::time(nullptr);
+    journal.old_server = next_aside(data);
+    journal.extension_files = request.extension_files;
+    Conninfo login = server.options.from;
+    for (const MemberInfo &member : server.source.members) {
+        login.set_server(member.postgres.host, std::to_string(member.postgres.port));
+        if (member.data && !member.gone)
+            journal.candidates[member.name] = login.text();
+    }
+
+    server.to_write.merge(values_in(edit_settings(os::read_for_edit(data + "/postgresql.auto.conf"), {})));
+    for (auto &[path, text] : files_with_settings(data, source_auto_conf(*server.source.session), server))
+        journal.files[path] = std::move(text);
+    if (!hba.rules.empty())
+        journal.files[hba.file] = members_block(hba.rules) + os::read_for_edit(hba.file);
+    journal.files[password_path(state)] = password_line(invitation.role, invitation.password);
+    journal.files[server.secret.path] = invitation.secret;
+    return journal;
+}
+
+int prepare_join(const JoinRequest &request) {
+    const LocalServer &server = request.server;
+    const char *variable = std::getenv("PG_HA_INVITATION");
+    const std::string text = variable != nullptr ? variable : "";
+    ::unsetenv("PG_HA_INVITATION");
+
+    Refusals refusals;
+    const std::string file = find_user_data(server.directory, request.extension_files);
+    if (!request.user_object.empty() || !file.empty())
+        refusals.add(Failure("this server has user data: " + (request.user_object.empty() ? file : request.user_object),
+                             "Only an empty server can join. If the data is not needed, drop it."));
+    JoinOptions options;
+    options.settings = {{"pg_ha.node_name", request.name},
+                        {"pg_ha.advertise_address", request.address},
+                        {"pg_ha.state_directory", server.state_directory()}};
+    const auto port = static_cast<std::uint16_t>(number(server.setting("port").value_or("5432")));
+    const auto hosts = parse_peers(request.hosts, port).value_or(std::vector<Endpoint>{});
+    if (hosts.empty())
+        refusals.add(Failure("no valid host was given", "List the members in pg_ha.peers, or pass one to ha_join()."));
+    refusals.check([&] { options.own_invitation = parse_invitation(text); });
+    const auto check = [&](const Invitation &invitation) {
+        const std::string own = server.setting("pg_ha.replication_conninfo").value_or("");
+        Conninfo login = login_of_new_member(own, "", invitation.role, "");
+        login.set("password", invitation.password);
+        const Endpoint primary = find_cluster(hosts, login).primary;
+        options.host = primary.host;
+        options.port = std::to_string(primary.port);
+        check_join_in_place(server, options, refusals, [&](NewServer &member, const HbaChange &hba) {
+            member.to_write.erase("pg_ha.state_directory"); // it was only to keep the primary's value out
+            write_rejoin_journal(server.state_directory(), journal_of_join(request, invitation, member, hba));
+        });
+    };
+    if (options.own_invitation && !hosts.empty())
+        refusals.check([&] { check(*options.own_invitation); });
+    refusals.raise();
+    return exit_done;
+}
+
+} // namespace
+
+Action prepare_invite_command(CommandLine &line) {
+    LocalServer server;
+    std::string networks;
+    bool is_first = false;
+    add_server_options(line, server);
+    line.option("networks", "LIST", networks, "networks from which members may log in");
+    line.flag("first", is_first, "the server is the only member, and may lack a login for others");
+    line.parse({.description = "ha_invite() runs this command, which prints the invitation.",
+                .usage = {"-D DIRECTORY --config-file FILE [OPTION]..."},
+                .exit_status = internal_exit_status});
+    require_server(line, server);
+    return [=] { return prepare_invitation(server, split_list(networks), is_first); };
+}
+
+Action prepare_join_command(CommandLine &line) {
+    JoinRequest request;
+    add_server_options(line, request.server);
+    line.option("hosts", "LIST", request.hosts, "members through which to find the primary");
+    line.option("node-name", "NAME", request.name, "pg_ha.node_name of the running server");
+    line.option("advertise-address", "HOST", request.address, "its pg_ha.advertise_address");
+    line.option("extension-files", "LIST", request.extension_files, "paths of the extension's own relations");
+    line.option("user-object", "TEXT", request.user_object, "an object that a user has created on the server");
+    line.parse({.description = "ha_join() runs this command, which checks the server and requests its clone.",
+                .usage = {"-D DIRECTORY --config-file FILE [OPTION]..."},
+                .exit_status = internal_exit_status});
+    require_server(line, request.server);
+    return [request] { return prepare_join(request); };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "host_name.hpp"
+
+#include "addresses.hpp"
+
+#include <array>
+#include <unistd.h>
+
+namespace pg_ha {
+
+std::string host_name() {
+    std::array<char, 256> name{};
+    ::gethostname(name.data(), name.size() - 1);
+    return name.data();
+}
+
+std::string name_of_host(std::string host) {
+    if (is_network(host + "/0"))
+        std::replace_if(
+            host.begin(), host.end(), [](char c) { return c == '.' || c == ':'; }, '-');
+    host = host.substr(0, host.find('.'));
+    for (char &c : host)
+        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    return host;
+}
+
+} // namespace pg_ha

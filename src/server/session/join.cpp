@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// ha_invite() returns what a new member needs, and ha_join() makes an empty server a member. pg_hactl runs the checks
+// and writes the request (src/cli/member/for_sql.cpp). After a restart in place, pg_ha_rejoin clones the primary.
+//
+// Except in run_cpp(), no object here has a destructor.
+#include "join.hpp"
+
+#include "core/address_text.hpp"
+#include "driver/members_role.hpp"
+#include "driver/rejoin_journal.hpp"
+#include "driver/state_file.hpp"
+#include "net/addresses.hpp"
+#include "os/files.hpp"
+
+#include "orders.hpp"
+#include "restart_in_place.hpp"
+#include "shared/entry.hpp"
+#include "shared/errcodes.hpp"
+#include "shared/guc.hpp"
+#include "shared/invitation_mask.hpp"
+#include "shared/member_addresses.hpp"
+#include "shared/shell.hpp"
+#include "shared/standing.hpp"
+#include "spi.hpp"
+#include "start/restart.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "commands/dbcommands.h"
+#include "catalog/pg_extension_d.h"
+#include "libpq/crypt.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/timeout.h"
+
+PG_FUNCTION_INFO_V1(ha_invite);
+PG_FUNCTION_INFO_V1(ha_join);
+PGDLLEXPORT Datum ha_invite(PG_FUNCTION_ARGS);
+PGDLLEXPORT Datum ha_join(PG_FUNCTION_ARGS);
+}
+
+#include <algorithm>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+constexpr std::chrono::minutes prepare_timeout{5};
+constexpr int join_answer_ms = 200; // for the client to get its result before the restart
+
+// Not what belongs to an extension, or to another object.
+constexpr const char *user_object_query =
+    "SELECT pg_describe_object(classid, objid, 0) FROM ("
+    " SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass"
+    "  AND classid <> 'pg_extension'::regclass"
+    " UNION SELECT tableoid, oid FROM pg_database UNION SELECT tableoid, oid FROM pg_tablespace) o"
+    " WHERE objid >= 16384 AND NOT EXISTS (SELECT FROM pg_depend d"
+    "  WHERE (d.classid, d.objid) = (o.classid, o.objid) AND deptype IN ('e', 'i', 'a'))"
+    " UNION ALL (SELECT 'large object ' || oid FROM pg_largeobject_metadata) ORDER BY 1 LIMIT 1";
+
+constexpr const char *extension_files_query =
+    "WITH RECURSIVE own(oid) AS (SELECT oid FROM pg_extension WHERE extname = 'pg_ha'"
+    " UNION SELECT objid FROM pg_depend JOIN own ON refobjid = oid WHERE deptype IN ('e', 'i', 'a'))"
+    " SELECT string_agg(pg_relation_filepath(oid), ',') FROM own JOIN pg_class USING (oid)";
+
+enum class JoinCall { none, called, committed };
+JoinCall join_call = JoinCall::none;
+
+// The function may have been granted, but the secret lets its holder rule the cluster.
+void require_superuser(const char *function) {
+    require_library();
+    if (!superuser())
+        ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("must be superuser to call %s", function)));
+    if (!RecoveryInProgress()) // one call at a time; a standby has no such lock
+        LockSharedObject(ExtensionRelationId, InvalidOid, 0, ExclusiveLock);
+}
+
+// Empty if there is no row.
+const char *first_value(const char *query) {
+    execute(query);
+    const char *value = SPI_processed == 0 ? nullptr : SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+    return value != nullptr ? value : "";
+}
+
+// Returns the output of "pg_hactl prepare ...". The shell parses none of the values, which follow their options.
+char *run_prepare(const char *action, const char *command, std::initializer_list<const char *> values,
+                  const char *invitation = "") {
+    char *output = nullptr;
+    bool has_failed = false;
+    const Failure failure = run_cpp([&] {
+        std::string line = R"(exec "$(dirname "$PG_HA_SERVER")/pg_hactl" prepare )" + std::string(command);
+        std::vector<std::string> variables = {std::string("PG_HA_SERVER=") + my_exec_path,
+                                              std::string("PG_HA_INVITATION=") + invitation};
+        std::vector<const char *> arguments = {"--pgdata", DataDir, "--config-file", ConfigFileName};
+        arguments.insert(arguments.end(), values);
+        for (const char *argument : arguments) {
+            const std::string name = "PG_HA_" + std::to_string(variables.size());
+            variables.push_back(name + "=" + argument);
+            line += " \"$" + name + "\"";
+        }
+        const std::optional<ShellResult> result = run_shell_to_end(line + " </dev/null", variables, prepare_timeout);
+        if (!result)
+            throw std::runtime_error("pg_hactl did not finish in time");
+        has_failed = result->status != 0;
+        guarded([&] { output = pchomp(result->output.c_str()); });
+    });
+    CHECK_FOR_INTERRUPTS();
+    constexpr std::string_view prefix = "pg_hactl: error: ";
+    if (char *start = has_failed ? strstr(output, prefix.data()) : nullptr) // after the warnings
+        output = start + prefix.size();
+    if (failure.failed || has_failed)
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot %s", action),
+                        errdetail_internal("%s", failure.failed ? failure.text : output),
+                        errhint("Where this names an option of pg_hactl, set that parameter in postgresql.conf.")));
+    return output;
+}
+
+bool is_only_server(const Snapshot &cluster) {
+    const auto is_server = [](const MemberRow &member) { return strcmp(member.kind, "witness") != 0; };
+    return !RecoveryInProgress() &&
+           std::count_if(cluster.members, cluster.members + cluster.member_count, is_server) == 1;
+}
+
+// In the caller's transaction. If that is rolled back, the next call of ha_invite() creates the role.
+void create_members_role(const char *password, const char *schema) {
+    const char *verb = OidIsValid(get_role_oid(members_role, true)) ? "ALTER" : "CREATE";
+    SPI_connect();
+    execute(psprintf("%s ROLE %s REPLICATION LOGIN PASSWORD %s", verb, members_role,
+                     quote_literal_cstr(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, members_role, password))));
+    for (const char *privilege : members_privileges)
+        execute(psprintf("GRANT %s TO %s", privilege, members_role));
+    execute(psprintf("GRANT USAGE ON SCHEMA %s TO %s", schema, members_role));
+    SPI_finish();
+}
+
+// The hosts of pg_ha.peers, whose ports are not PostgreSQL's.
+std::string peer_hosts() {
+    std::string list;
+    for (const Endpoint &peer : parse_peers(guc_peers, 7432).value_or(std::vector<Endpoint>{}))
+        list += (list.empty() ? "" : ",") + host_and_port(peer.host, "");
+    return list;
+}
+
+char *palloced_result(std::string (*function)()) {
+    char *copy = nullptr;
+    const Failure failure = run_cpp([&] {
+        const std::string text = function();
+        guarded([&] { copy = pstrdup(text.c_str()); });
+    });
+    if (failure.failed)
+        ereport(ERROR, (errmsg("%s", failure.text)));
+    return copy;
+}
+
+bool is_join_requested() {
+    bool is_requested = false;
+    (void)run_cpp([&] { is_requested = read_rejoin_journal(state_directory()).phase == RejoinPhase::requested; });
+    return is_requested;
+}
+
+void require_may_join() {
+    if (guc_missing() != nullptr)
+        ereport(ERROR, (errcode(errcode_not_configured), errmsg("cannot join a cluster: %s", guc_missing()),
+                        errhint("%s", guc_missing_hint())));
+    if (standing() != Standing::alone)
+        ereport(ERROR, (errcode(errcode_already_bootstrapped), errmsg("this server already belongs to another cluster"),
+                        errhint("Take it out of that cluster with \"pg_hactl leave\" first.")));
+    if (RecoveryInProgress())
+        ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("cannot join a cluster on a standby"),
+                        errhint("\"pg_hactl join\" adds a standby of the cluster, which keeps its data.")));
+    if (is_join_requested())
+        ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("this server is about to join a cluster already")));
+    if (const Failure failure = run_cpp([] { make_state_directory(state_directory()); }); failure.failed)
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot join a cluster: %s", failure.text),
+                        errhint("Create that directory for the server's user, or set pg_ha.state_directory.")));
+    require_restart_in_place();
+}
+
+} // namespace
+
+[[gnu::hot]] void join_at_transaction_end(XactEvent event) {
+    if (join_call == JoinCall::none ||
+        (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE))
+        return;
+    if (!is_join_requested()) { // it was refused
+        join_call = JoinCall::none;
+        return;
+    }
+    if (join_call == JoinCall::called && event != XACT_EVENT_COMMIT) {
+        join_call = JoinCall::none;
+        const Failure failure = run_cpp([] { os::remove_tree(std::string(state_directory()) + "/rejoin"); });
+        if (failure.failed)
+            ereport(WARNING, (errmsg("pg_ha: the next start may still join the cluster: %s", failure.text)));
+        return;
+    }
+    static const TimeoutId timeout = RegisterTimeout(USER_TIMEOUT, begin_restart);
+    if (std::exchange(join_call, JoinCall::committed) == JoinCall::called)
+        on_proc_exit([](int, Datum) { begin_restart(); }, 0);
+    if (!get_timeout_active(timeout)) // an error cancels it
+        enable_timeout_after(timeout, join_answer_ms);
+}
+
+} // namespace pg_ha
+
+Datum ha_invite(PG_FUNCTION_ARGS) {
+    using namespace pg_ha;
+    require_superuser("ha_invite()");
+    const bool is_first = is_only_server(*require_membership());
+    if (is_first && strcmp(get_database_name(MyDatabaseId), "postgres") != 0)
+        ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                        errmsg("the first invitation must come from the database postgres"),
+                        errhint("Members log in to that database. Run CREATE EXTENSION pg_ha and this call there.")));
+    char *networks = OidOutputFunctionCall(F_ARRAY_OUT, PG_GETARG_DATUM(0));
+    networks = pnstrdup(networks + 1, strlen(networks) - 2); // without the braces
+    char *output =
+        run_prepare("prepare an invitation", is_first ? "invite --first" : "invite", {"--networks", networks});
+    if (is_first || networks[0] != '\0')
+        kill(PostmasterPid, SIGHUP);
+
+    char *invitation = output;
+    if (char *end = strrchr(output, '\n')) {
+        *end = '\0';
+        invitation = end + 1;
+        ereport(WARNING, (errmsg_internal("%s", output)));
+    }
+    const char *own_login = psprintf(",role=%s,password=", members_role);
+    if (const char *login = strstr(invitation, own_login); is_first && login != nullptr)
+        create_members_role(login + strlen(own_login), extension_schema(fcinfo));
+    PG_RETURN_TEXT_P(cstring_to_text(invitation));
+}
+
+Datum ha_join(PG_FUNCTION_ARGS) {
+    using namespace pg_ha;
+    mask_invitation_in_statement(); // a prepared statement has its own copy
+    require_superuser("ha_join()");
+    const char *invitation = PG_ARGISNULL(0) ? "" : text_to_cstring(PG_GETARG_TEXT_PP(0));
+    if (const auto *snapshot = look_at_snapshot();
+        snapshot->valid && snapshot->cluster_id[0] != '\0' && strstr(invitation, snapshot->cluster_id) != nullptr)
+        PG_RETURN_TEXT_P(cstring_to_text("this server is a member of that cluster already"));
+    require_may_join();
+
+    const char *hosts = PG_ARGISNULL(1) ? palloced_result(peer_hosts) : text_to_cstring(PG_GETARG_TEXT_PP(1));
+    SPI_connect();
+    execute("CHECKPOINT"); // removes the files of dropped tables
+    join_call = JoinCall::called;
+    const char *warnings = run_prepare(
+        "join the cluster", "join",
+        {"--hosts", hosts, "--node-name", guc_node_name, "--advertise-address", palloced_result(advertised_host),
+         "--extension-files", first_value(extension_files_query), "--user-object", first_value(user_object_query)},
+        invitation);
+    if (warnings[0] != '\0')
+        ereport(NOTICE, (errmsg_internal("%s", warnings)));
+    SPI_finish();
+    prepare_restart_in_place();
+    ereport(NOTICE, (errmsg("this server accepts no connections until it has copied the primary's data"),
+                     errhint("On the primary, pg_stat_progress_basebackup shows the progress, and then ha_status().")));
+    PG_RETURN_TEXT_P(cstring_to_text(psprintf("this server (%s) restarts to join the cluster", guc_node_name)));
+}

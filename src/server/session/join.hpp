@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// ha_invite() and ha_join(): what hooks.cpp calls.
+#pragma once
+
+extern "C" {
+#include "postgres.h"
+#include "access/xact.h"
+}
+
+namespace pg_ha {
+
+// The commit of ha_join() restarts the server, and a rollback withdraws the request.
+void join_at_transaction_end(XactEvent event);
+
+} // namespace pg_ha

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "default_identity.hpp"
+
+#include "core/settings.hpp"
+#include "net/host_name.hpp"
+
+#include "shared/entry.hpp"
+#include "shared/guc.hpp"
+#include "shared/member_addresses.hpp"
+#include "shared/standing.hpp"
+
+extern "C" {
+#include "nodes/makefuncs.h"
+#include "utils/guc.h"
+#include "utils/guc_tables.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+constexpr const char *name_setting = "pg_ha.node_name";
+constexpr const char *address_setting = "pg_ha.advertise_address";
+
+bool is_default_in_use(const char *setting) { return guc_find(setting)->source == PGC_S_DYNAMIC_DEFAULT; }
+
+void set_default(const char *setting, const std::string &value) {
+    guarded([&] { SetConfigOption(setting, value.c_str(), PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT); });
+}
+
+} // namespace
+
+void set_default_identity() {
+    if (standing() != Standing::alone)
+        return;
+    const Failure failure = run_cpp([] {
+        if (const std::string name = name_of_host(host_name()); guc_node_name[0] == '\0' && valid_node_name(name))
+            set_default(name_setting, name);
+        if (guc_advertise_address[0] != '\0' || !listens_everywhere())
+            return;
+        if (const std::string own = own_host_in_peers(); !own.empty() || has_default_name())
+            set_default(address_setting, own.empty() ? host_name() : own);
+    });
+    if (failure.failed)
+        ereport(LOG, (errmsg("pg_ha: could not choose this server's name and address: %s", failure.text)));
+}
+
+bool has_default_name() { return is_default_in_use(name_setting); }
+
+void store_default_identity() {
+    for (const char *setting : {name_setting, address_setting}) {
+        if (!is_default_in_use(setting))
+            continue;
+        A_Const *value = makeNode(A_Const);
+        value->val.sval = *makeString(pstrdup(GetConfigOption(setting, false, false)));
+        AlterSystemStmt *statement = makeNode(AlterSystemStmt);
+        statement->setstmt = makeNode(VariableSetStmt);
+        statement->setstmt->kind = VAR_SET_VALUE;
+        statement->setstmt->name = pstrdup(setting);
+        statement->setstmt->args = lappend(NIL, value);
+        AlterSystemSetConfigFile(statement);
+    }
+}
+
+} // namespace pg_ha

@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# ha_join() refuses with all reasons and nothing changed, never replaces data, and keeps the invitation secret.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaSqlJoin;
+use Test::More;
+
+my $cluster = PgHaCluster->new(settings => $PgHaSqlJoin::settings . <<'END');
+shared_preload_libraries = 'pg_stat_statements, pg_ha'
+log_statement = all
+log_min_duration_statement = 0
+END
+my $invitation = invite_from($cluster, 'london');
+is($cluster->sql('london', 'SELECT ha_invite()'), $invitation, 'ha_invite() can be repeated');
+is($cluster->must_run("$cluster->{bindir}/pg_hactl", 'invite', '-D', $cluster->data('london')), "$invitation\n",
+    'pg_hactl invite prints the same line');
+$cluster->sql('london', "ALTER SYSTEM SET $_") for 'max_connections = 120', "work_mem = '7MB'";
+$cluster->sql('london', "SELECT ha_config_set('max_prepared_transactions', '5')");
+$cluster->poll('london', 'SELECT bool_and(up_to_date) FROM ha_config_members', 't', 'the cluster has a setting');
+$cluster->stop('london');
+$cluster->start('london');
+$cluster->wait_primary('london');
+start_empty_server($cluster, 'paris');
+my $join = join_statement($cluster);
+
+sub psql {
+    my ($name, $database, @commands) = @_;
+    my $node = $cluster->node($name);
+    my (undef, $out, $err) = PgHaCluster::run_command(120, "$cluster->{bindir}/psql", qw(-XAtq -U postgres),
+        '-h', $node->{host}, '-p', $node->{port}, $database, map { ('-c', $_) } @commands);
+    return "$out$err";
+}
+
+sub is_refused {
+    my ($statement, $reason, $what) = @_;
+    like(psql('paris', 'postgres', $statement), qr/ERROR: .*$reason/s, $what);
+    return is_old_server($cluster, 'paris', '... with nothing changed');
+}
+
+# ---- refusals ----
+$cluster->sql('paris', 'CREATE ROLE operator; GRANT EXECUTE ON FUNCTION ha_join TO operator');
+is_refused("SET ROLE operator; $join", 'must be superuser', 'a grant is not enough');
+
+my @data = (
+    [ 'postgres', 'CREATE TABLE t ()', 'DROP TABLE t', 'table public.t' ],
+    [ 'postgres', 'CREATE FUNCTION f() RETURNS int RETURN 1', 'DROP FUNCTION f', 'function public.f' ],
+    [ 'template1', 'CREATE TABLE t ()', 'DROP TABLE t', 'base/1/\d+' ],
+    [ 'template1', "SELECT lo_from_bytea(7, 'x')", 'SELECT lo_unlink(7)', 'base/1/2613' ],
+);
+for my $case (@data) {
+    my ($database, $create, $drop, $named) = @$case;
+    psql('paris', $database, $create);
+    is_refused($join, "has user data: $named", "$create in $database");
+    psql('paris', $database, $drop, 'VACUUM pg_largeobject');
+}
+
+psql('paris', 'postgres', 'CREATE DATABASE other');
+psql('paris', 'other', 'CREATE TABLE t ()');
+is_refused($join, 'has user data: database other', 'one table in another database');
+my $wrong_secret = $invitation =~ s/secret=\K[0-9a-f]{8}/00000000/r;
+is_refused(join_statement($cluster, $wrong_secret), '2 reasons.*database other.*does not accept the secret',
+    'one call reports the data and a wrong secret');
+psql('paris', 'postgres', 'DROP DATABASE other');
+is_refused("SELECT ha_join('$invitation', '127.0.0.1:" . $cluster->node('rome')->{port} . "')", 'no primary was found',
+    'no member answers');
+
+my $rules = PgHaCluster::read_file($cluster->data('london') . '/pg_hba.conf');
+PgHaCluster::write_file($cluster->data('london') . '/pg_hba.conf',
+    "host replication,postgres ha_replicator 127.0.0.0/8 scram-sha-256\n$rules");
+$cluster->sql('london', 'SELECT pg_reload_conf()');
+is_refused(join_statement($cluster, "${invitation}0"), 'password authentication failed', 'a wrong password');
+
+# The size of a database is that of its files.
+my $sparse = $cluster->data('london') . '/base/1/99999';
+$cluster->must_run('truncate', '-s', '8T', $sparse);
+is_refused($join, 'not enough space', 'too little disk space');
+unlink $sparse;
+
+psql('paris', 'postgres', 'BEGIN', $join, 'ROLLBACK');
+$cluster->stop('paris');
+$cluster->start('paris');
+is_old_server($cluster, 'paris', 'a rollback withdraws the request');
+
+# ---- data that arrives after the check ----
+like(psql('paris', 'postgres', "$join; CREATE TABLE late AS SELECT 1"), qr/restarts to join/, 'the check passes');
+$cluster->wait_log('paris', qr/given_up: the server has user data now/, 'the stopped server is checked again');
+is_old_server($cluster, 'paris', '... and starts as before');
+is($cluster->sql('paris', 'TABLE late'), 1, '... with its data');
+$cluster->until_true(20, 'ha_status() reports the failure',
+    sub { psql('paris', 'postgres', 'SELECT ha_status()') =~ /NOTICE: .*ha_join\(\) has failed.*user data/ });
+$cluster->sql('paris', 'DROP TABLE late');
+
+# ---- the secret ----
+my ($key, $password) = $invitation =~ /secret=(\w+).*password=(\w+)/;
+my $secrets = qr/@{[ join '|', map { substr $_, -16 } $key, $password ]}/;
+$cluster->sql('paris', 'CREATE EXTENSION pg_stat_statements');
+my $activity = 'SELECT query FROM pg_stat_activity WHERE pid = pg_backend_pid()';
+my $shown = psql('paris', 'postgres', "$activity AND NOT EXISTS (SELECT ha_join('$invitation') WHERE false)");
+like($shown, qr/ha_join\('cluster=[-\w]+,secret=\*+'\)/, 'pg_stat_activity masks the invitation');
+like(psql('paris', 'postgres', "$activity AND '$invitation' <> ''"), $secrets, 'control: only in a call of ha_join()');
+psql('paris', 'postgres', 'BEGIN', "DO \$\$ BEGIN PERFORM ha_join('$invitation', '['); END \$\$", 'ROLLBACK',
+    "DO \$\$ BEGIN IF false THEN PERFORM ha_join('$invitation'); END IF; END \$\$", "SELEC ha_join('$invitation')",
+    "SELECT ha_joim('$invitation')");
+$shown = $cluster->sql('paris', 'SELECT query FROM pg_stat_statements');
+like($shown, qr/ha_join/, 'pg_stat_statements has the calls');
+unlike($shown, $secrets, '... without the invitation');
+
+# ---- the join ----
+$cluster->sql('paris', "ALTER SYSTEM SET temp_buffers = '9MB'");
+my $checkpointer = $cluster->sql('london', "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'");
+kill 'STOP', PgHaCluster::own_processes($checkpointer);
+like(psql('paris', 'postgres', $join), qr/\Athis server \(paris\) restarts to join/, 'the empty server joins');
+$cluster->poll('london', 'SELECT phase FROM pg_stat_progress_basebackup', qr/checkpoint/, 'the primary shows the copy');
+$cluster->power_off('paris');
+kill 'CONT', PgHaCluster::own_processes($checkpointer);
+$cluster->start('paris');
+has_joined($cluster, 'paris', 'after a crash in the copy, it becomes a member');
+is($cluster->sql('paris', "SELECT current_setting('$_->[0]')"), $_->[1], "it has $_->[2] $_->[0]")
+    for [ 'max_connections', 120, "the primary's" ], [ 'work_mem', '7MB', "the primary's" ],
+    [ 'max_prepared_transactions', 5, "the cluster's" ], [ 'temp_buffers', '9MB', 'its own' ];
+like(psql('paris', 'postgres', $join), qr/member of that cluster already/, 'ha_join() can be repeated');
+is($cluster->sql('paris', 'SELECT ha_invite()'), $invitation, 'a standby invites, too');
+unlike($cluster->log_text($_), $secrets, "the log of $_ has no secret") for qw(london paris);
+like($cluster->log_text('paris'), qr/statement: SELECT ha_join/, 'control: it has the statements');
+unlike(PgHaCluster::read_file($cluster->state_directory('paris') . '/rejoin'), $secrets, 'nor has the journal');
+
+start_empty_server($cluster, 'rome');
+like(psql('rome', 'postgres', 'SELECT ha_bootstrap()'), qr/bootstrapped.*WARNING: .*is in a cluster already/s,
+    'a server with a name of its own starts a second cluster, but not silently');
+like(psql('rome', 'postgres', $join), qr/ERROR: .*belongs to another cluster/, 'a member joins no other cluster');
+
+done_testing();

@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The README's settings and SQL, as printed, make a cluster of three Debian hosts. It survives the loss of its primary,
+# which is rewound. After the first restart, only psql runs.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaHost;
+use PgHaDebianHosts;
+use PgHaManual;
+use PgHaTimeouts qw(scaled);
+use Test::More;
+use Time::HiRes qw(sleep time);
+
+if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
+
+my @section = ('README.md', 'Three servers, one cluster');
+my ($on_first, $on_others, $status) = map { $_->{text} } PgHaManual::commands_of(@section);
+my $hosts = PgHaDebianHosts->new(limit => 900);
+my ($major) = $hosts->majors;
+my $unit = "postgresql\@$major-main";
+$hosts->start_over("$ENV{PG_HA_TMP}/sql_setup");
+
+sub psql {
+    my ($host, $text, $options) = @_;
+    PgHaCluster::write_file($hosts->path($host, '/mnt/typed.sql'), "$text\n");
+    return $hosts->run($host, 'runuser -u postgres -- psql -X ' . ($options // '-Atq') . ' </mnt/typed.sql')->{text};
+}
+
+sub log_of { return $hosts->run($_[0], "cat /var/log/postgresql/postgresql-$major-main.log")->{text}; }
+
+sub wait_for {
+    my ($host, $query, $expected, $what) = @_;
+    my ($deadline, $found) = (time + scaled(90));
+    sleep 0.2 while ($found = psql($host, $query)) !~ $expected && time < $deadline;
+    return like($found, $expected, $what) || BAIL_OUT(log_of($host));
+}
+
+for my $host (qw(db1 db2 db3)) {
+    $hosts->build($host, $major, $host eq 'db1' ? 'first' : 'other');
+    PgHaCluster::append($hosts->path($host, "/etc/postgresql/$major/main/postgresql.conf"),
+        PgHaManual::settings_of(@section));
+    is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "$host restarts with the README's settings");
+}
+
+psql('db1', 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
+my $output = psql('db1', $on_first);
+my ($invitation) = $output =~ /^(cluster=\S+)$/m or BAIL_OUT($output);
+unlike($output, qr/WARNING|ERROR/, 'the first server lacks nothing');
+
+psql('db3', 'CREATE EXTENSION pg_ha');
+wait_for('db3', $status, qr/NOTICE: .*db1:7432 has one.*ha_join\(\)/, 'beside a cluster, the next step is ha_join()');
+like(psql('db3', 'SELECT ha_bootstrap()'), qr/ERROR: .*db1:7432 is in a cluster.*HINT: .*ha_join\(\)/s,
+    'ha_bootstrap() makes no second cluster');
+psql('db3', 'DROP EXTENSION pg_ha');
+
+my %pid = map { $_ => $hosts->run($_, "systemctl show -p MainPID $unit")->{text} } qw(db2 db3);
+for my $host (qw(db2 db3)) {
+    $output = psql($host, $on_others =~ s/INVITATION/$invitation/r);
+    like($output, qr/^this server \($host\) restarts/m, "$host joins");
+    unlike($output, qr/WARNING|ERROR|FATAL/, '... without a warning');
+}
+my $is_whole = "SELECT failover_possible AND voters = 3 AND (SELECT bool_and(in_sync_set AND lag_bytes = 0 AND (streaming"
+    . ' OR is_primary)) FROM ha_members) FROM ha_cluster';
+wait_for('db1', $is_whole, qr/\At$/, 'the cluster has three voters');
+manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
+is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")
+    for qw(db2 db3);
+
+my @findings = grep {/^MEND/} split /\n/, $hosts->run('db2', 'pg_hactl doctor')->{text};
+is(join("\n", grep { !/systemd/ } @findings), '', 'doctor asks only for what needs root');
+
+# The primary's last WAL stays on its host.
+psql('db1', 'INSERT INTO orders VALUES (101)');
+$hosts->run('db1', 'pkill -STOP -f "walsender"');
+psql('db1', 'SET synchronous_commit = local; INSERT INTO orders SELECT generate_series(1000, 200000)');
+$hosts->power_off('db1');
+wait_for('db2', "SELECT name FROM ha_status() WHERE is_primary", qr/\Adb[23]$/, 'a standby takes over');
+$hosts->boot('db1');
+wait_for('db1', $is_whole, qr/\At$/, 'db1 rejoins');
+like(log_of('db1'), qr/rewound to db[23]'s history/, '... by a rewind');
+is(psql($_, 'SELECT count(*) FROM orders'), "101\n", "$_ has the acknowledged rows") for qw(db1 db2 db3);
+is(join("\n", $hosts->startup_warnings), '', 'no recovery has warned');
+done_testing();
