@@ -10,6 +10,7 @@
 #include "rejoin_journal.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/files.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -94,6 +95,8 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
         j.parameters[name.substr(10)] = value;
     else if (name.starts_with("file."))
         j.files[name.substr(5)] = value;
+    else if (name == "files_before")
+        j.files_before = number<std::uint32_t>(value);
     else if (name == "old_server")
         j.old_server = value;
     else if (name == "extension_files")
@@ -193,6 +196,7 @@ std::string to_text(const RejoinJournal &j) {
     if (j.joins()) {
         add("old_server", j.old_server);
         add("extension_files", j.extension_files);
+        add("files_before", std::to_string(j.files_before));
     }
     if (begun) // the secret and the password of a join stay no longer than it needs them
         for (const auto &[path, text] : j.files)
@@ -297,6 +301,13 @@ Position rejoin_vouches_from(const RejoinJournal &journal, Term stored) {
         return {std::max(newest, timeline_of(stored)), end_of_timeline};
     const bool diverged_before = journal.clone.empty() && journal.own.timeline < journal.timeline;
     return {newest, diverged_before ? Lsn::none : end_of_timeline};
+}
+
+std::uint32_t checksum_of_files(const RejoinJournal &journal) {
+    std::string contents;
+    for (const auto &file : journal.files)
+        contents += os::read_for_edit(file.first) + '\0';
+    return crc32c(0, contents.data(), contents.size());
 }
 
 RejoinJournal read_rejoin_journal(const std::string &state_directory) {

@@ -84,6 +84,7 @@ struct RejoinJournal {
     std::string old_server;                   // the directory that will keep the old server; empty: a member's rejoin
     std::string extension_files;              // the relations that are not user data (member/user_data.hpp)
     std::map<std::string, std::string> files; // to write after the copy, by path; they include the secret
+    std::uint32_t files_before = 0;           // checksum_of_files() at the request
     bool joins() const { return !old_server.empty(); }
     // -- written by the helper
     std::string aside;           // directory that keeps the diverged WAL
@@ -101,6 +102,9 @@ struct RejoinJournal {
 // The lowest position at which a candidate is sure to have every commit that the member has acknowledged.
 // `stored` is the term in the member's state file.
 Position rejoin_vouches_from(const RejoinJournal &journal, Term stored);
+
+// Of what the paths in `files` contain now. Throws std::system_error.
+std::uint32_t checksum_of_files(const RejoinJournal &journal);
 
 // Both throw std::system_error or std::runtime_error with the path in the text.  No file: phase none.
 RejoinJournal read_rejoin_journal(const std::string &state_directory);

@@ -10,7 +10,7 @@
 
 namespace pg_ha::rejoin {
 
-void require_empty_server(const RejoinJournal &journal) {
+void require_unchanged_server(const RejoinJournal &journal) {
     const std::string &data = journal.data_directory;
     // After a crash, the WAL may have a table that the files lack.
     if (!read_control_data(journal.program_directory, data).shut_down())
@@ -19,6 +19,8 @@ void require_empty_server(const RejoinJournal &journal) {
         throw std::runtime_error("the server has become a member of a cluster meanwhile");
     if (const std::string found = find_user_data(data, journal.extension_files); !found.empty())
         throw std::runtime_error("the server has user data now, in \"" + found + "\"");
+    if (checksum_of_files(journal) != journal.files_before)
+        throw std::runtime_error("a configuration file has changed since the call");
 }
 
 void finish_join(const RejoinJournal &journal) {

@@ -7,8 +7,8 @@
 
 namespace pg_ha::rejoin {
 
-// Repeats the check of ha_join() on the stopped server. Throws std::runtime_error.
-void require_empty_server(const RejoinJournal &journal);
+// Throws std::runtime_error if the stopped server has anything that ha_join() did not see.
+void require_unchanged_server(const RejoinJournal &journal);
 
 // After swap_clone(): sets the old server aside, and writes the member's files. It can be interrupted and repeated.
 void finish_join(const RejoinJournal &journal);

@@ -346,11 +346,13 @@ void Work::begin_clone(const std::string &why) {
 void Work::clone() {
     tell_ = {}; // make_clone() tells what it does
     if (journal_.joins())
-        require_empty_server(journal_);
+        require_unchanged_server(journal_);
     for (int pause = 1;;) {
         try {
             const os::Interruption watch = watch_term(state_, journal_.primary);
             make_clone(journal_);
+            if (journal_.joins()) // a file may have been edited during the copy
+                require_unchanged_server(journal_);
             return;
         } catch (const os::NoRoom &shortage) {
             if (journal_.rewinds == 0)

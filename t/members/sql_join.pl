@@ -94,6 +94,22 @@ $cluster->until_true(20, 'ha_status() reports the failure',
     sub { psql('paris', 'postgres', 'SELECT ha_status()') =~ /NOTICE: .*ha_join\(\) has failed.*user data/ });
 $cluster->sql('paris', 'DROP TABLE late');
 
+my $checkpointer = $cluster->sql('london', "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'");
+
+# Calls ha_join(), and runs the code while the copy waits for the primary.
+sub during_copy {
+    my ($code) = @_;
+    kill 'STOP', PgHaCluster::own_processes($checkpointer);
+    like(psql('paris', 'postgres', $join), qr/\Athis server \(paris\) restarts to join/, 'the empty server joins');
+    $cluster->poll('london', 'SELECT phase FROM pg_stat_progress_basebackup', qr/checkpoint/, 'the primary shows it');
+    $code->();
+    return kill 'CONT', PgHaCluster::own_processes($checkpointer);
+}
+
+during_copy(sub { PgHaCluster::append($cluster->data('paris') . '/postgresql.auto.conf', "temp_buffers = '9MB'\n") });
+$cluster->wait_log('paris', qr/given_up: a configuration file has changed/, 'an edit during the copy is not lost');
+is_old_server($cluster, 'paris', '... and the old server starts');
+
 # ---- the secret ----
 my ($key, $password) = $invitation =~ /secret=(\w+).*password=(\w+)/;
 my $secrets = qr/@{[ join '|', map { substr $_, -16 } $key, $password ]}/;
@@ -110,13 +126,7 @@ like($shown, qr/ha_join/, 'pg_stat_statements has the calls');
 unlike($shown, $secrets, '... without the invitation');
 
 # ---- the join ----
-$cluster->sql('paris', "ALTER SYSTEM SET temp_buffers = '9MB'");
-my $checkpointer = $cluster->sql('london', "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'");
-kill 'STOP', PgHaCluster::own_processes($checkpointer);
-like(psql('paris', 'postgres', $join), qr/\Athis server \(paris\) restarts to join/, 'the empty server joins');
-$cluster->poll('london', 'SELECT phase FROM pg_stat_progress_basebackup', qr/checkpoint/, 'the primary shows the copy');
-$cluster->power_off('paris');
-kill 'CONT', PgHaCluster::own_processes($checkpointer);
+during_copy(sub { $cluster->power_off('paris') });
 $cluster->start('paris');
 has_joined($cluster, 'paris', 'after a crash in the copy, it becomes a member');
 is($cluster->sql('paris', "SELECT current_setting('$_->[0]')"), $_->[1], "it has $_->[2] $_->[0]")

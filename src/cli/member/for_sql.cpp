@@ -11,6 +11,7 @@
 #include "join.hpp"
 #include "member/user_data.hpp"
 #include "net/addresses.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "own_address.hpp"
 #include "set_aside.hpp"
@@ -110,6 +111,10 @@ RejoinJournal journal_of_join(const JoinRequest &request, const Invitation &invi
         journal.files[hba.file] = members_block(hba.rules) + os::read_for_edit(hba.file);
     journal.files[password_path(state)] = password_line(invitation.role, invitation.password);
     journal.files[server.secret.path] = invitation.secret;
+    for (const auto &file : journal.files) // after the copy, there is no way back
+        check_can_write(os::exists(file.first) ? file.first : os::real_path(parent_of(file.first)),
+                        "Make the server's user its owner.");
+    journal.files_before = checksum_of_files(journal);
     return journal;
 }
 

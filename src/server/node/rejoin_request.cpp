@@ -149,7 +149,7 @@ bool rejoin_was_to_later_timeline() {
 std::string rejoin_take_report() {
     RejoinJournal journal = read_rejoin_journal(state_directory());
     const bool ended = journal.phase == RejoinPhase::done || journal.phase == RejoinPhase::given_up;
-    if (!ended || journal.reported)
+    if (!ended || journal.reported || (journal.joins() && journal.phase == RejoinPhase::given_up))
         return "";
     journal.reported = true;
     write_rejoin_journal(state_directory(), journal);
