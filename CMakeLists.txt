@@ -14,6 +14,14 @@ endif()
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1") # enough for a backtrace; all of -g takes the compiler a quarter longer
 add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch)
 
+# The build type of scripts/demo and of the basic tier of scripts/test.
+set(CMAKE_CXX_FLAGS_QUICK "-O0 -g0 -Wno-unknown-warning-option")
+if(CMAKE_BUILD_TYPE STREQUAL Quick)
+  foreach(component witness router)
+    install(CODE [[message(FATAL_ERROR "This build is not optimized, and must not be installed.")]] COMPONENT ${component})
+  endforeach()
+endif()
+
 # With ccache, a second clone or build directory reuses the objects of the first.
 find_program(ccache ccache)
 if(ccache AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
@@ -410,6 +418,15 @@ if("${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}}" MATCHES "-O[23]")
     endif()
   endforeach()
 endif()
+
+# What the basic tier of scripts/test runs, besides the unit tests.
+add_custom_target(basic_programs)
+foreach(target pg_ha_http cli rejoin webhook router witness sim router_sim ledger ask slow_link
+    slow_flush wrong_clock broken_host crash_point boot_id other_collation)
+  if(TARGET ${target})
+    add_dependencies(basic_programs ${target})
+  endif()
+endforeach()
 
 # scripts/test builds the default targets in two parts: unit_tests with the sanitizers, and programs without them.
 get_property(targets DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)

@@ -10,10 +10,10 @@ DATA_built  = pg_ha--1.0.sql pg_ha--1.0--1.1.sql pg_ha--1.0--1.2.sql pg_ha--1.2.
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
 SERVER      = $(wildcard src/server/*.cpp src/server/*/*.cpp src/server/routed/*/*.cpp)
-# The files of a room are compiled as one, as in CMakeLists.txt.  Not those of sessions: a Node is a part of a statement there.
-ALONE       = $(wildcard src/server/*.cpp src/server/session/*.cpp)
-ROOMS       = $(filter-out session,$(sort $(patsubst src/server/%/,%,$(dir $(wildcard src/server/*/*.cpp)))))
-OBJS        = $(ALONE:.cpp=.o) $(ROOMS:%=$(BUILD)/server/%.o)
+# The files of a room are compiled as one, as in CMakeLists.txt.
+ALONE       = $(patsubst src/server/%.cpp,%,$(wildcard src/server/*.cpp))
+ROOMS       = $(sort $(patsubst src/server/%/,%,$(dir $(wildcard src/server/*/*.cpp))))
+OBJS        = $(patsubst %,$(BUILD)/server/%.o,$(ROOMS) $(ALONE))
 REGRESS     = $(patsubst sql/%.sql,%,$(wildcard sql/*.sql))
 TAP_TESTS   = 1
 override with_llvm = no
@@ -29,6 +29,14 @@ PG_CXXFLAGS = -include libintl.h -std=c++20 -O2 -g1 -Wall -Wextra -Wno-register 
 PG_CXXFLAGS += -fno-semantic-interposition
 # Debian 13 passes its C flags in COPT.
 PG_CXXFLAGS += $(filter-out -Werror=implicit-function-declaration,$(COPT))
+# The unoptimized build of scripts/demo and scripts/test has its module in its own directory, and is never installed.
+IS_QUICK   := $(shell grep -sx CMAKE_BUILD_TYPE:STRING=Quick $(BUILD)/CMakeCache.txt)
+ifneq ($(IS_QUICK),)
+PG_CXXFLAGS += -O0 -g0
+ifneq ($(filter all% install% pg_ha.so,$(or $(MAKECMDGOALS),all)),)
+$(error $(BUILD) is not optimized, and must not be installed; leave out BUILD)
+endif
+endif
 SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite $(libpq) -lssl -lcrypto -lstdc++ -Wl,--version-script=src/server/exports.map
 
 PG_CONFIG  ?= pg_config

@@ -8,7 +8,11 @@ archives: $(BUILD)/build.ninja
 programs: archives
 	cmake --build $(BUILD) --target rejoin webhook cli
 
-module: $(shlib) $(DATA_built) ## pg_ha.so and its SQL scripts, without the programs
+MODULE_FILE = $(if $(IS_QUICK),$(BUILD)/)$(shlib)
+module: $(MODULE_FILE) $(DATA_built) ## pg_ha.so and its SQL scripts, without the programs
+
+$(BUILD)/$(shlib): $(OBJS) $(ARCHIVES)
+	$(CXX) $(CXXFLAGS) -shared -o $@ $(OBJS) $(LDFLAGS) $(SHLIB_LINK)
 
 $(BUILD)/build.ninja:
 	cmake -S . -B $(BUILD) -G Ninja
@@ -18,6 +22,17 @@ $(SCRIPTS_built): programs
 $(shlib): $(ARCHIVES)
 $(OBJS): | archives
 -include $(OBJS:.o=.d)
+
+# It prints a count as Ninja does, which scripts/lib.sh shows as the progress.
+define compile_counted
+@mkdir -p $(@D)
+@echo '[$(eval COMPILED += $@)$(words $(COMPILED))/$(words $(OBJS))] $@'
+$(COMPILE.cc) -o $@ $<
+endef
+$(ALONE:%=$(BUILD)/server/%.o): $(BUILD)/server/%.o: src/server/%.cpp
+	$(compile_counted)
+$(ROOMS:%=$(BUILD)/server/%.o): %.o: %.cpp
+	$(compile_counted)
 
 # Written anew only when a file has come or gone.
 ROOM_SOURCES = $(ROOMS:%=$(BUILD)/server/%.cpp)
@@ -51,9 +66,8 @@ planted: $(BUILD)/build.ninja ## plants each known bug and shows how soon the si
 # A second module, in which the negative controls of t/ plant defects on real servers.  Nothing installs it.
 # Only what can have a defect is compiled again; the rest is pg_ha.so's, and two makes must not write it at once.
 PLANTED_FILES := $(shell grep -l planted $(SERVER))
-PLANTED_OBJS = $(patsubst src/server/%.cpp,$(BUILD)/planted/%.o,$(filter $(ALONE),$(PLANTED_FILES))) \
-	$(foreach room,$(ROOMS),$(if $(filter src/server/$(room)/%,$(PLANTED_FILES)),$(BUILD)/planted/$(room).o))
-PLANTED_ALL = $(PLANTED_OBJS) $(filter-out $(PLANTED_OBJS:$(BUILD)/planted/%=src/server/%) $(PLANTED_OBJS:$(BUILD)/planted/%=$(BUILD)/server/%),$(OBJS))
+PLANTED_OBJS = $(foreach unit,$(ROOMS) $(ALONE),$(if $(filter src/server/$(unit)/% src/server/$(unit).cpp,$(PLANTED_FILES)),$(BUILD)/planted/$(unit).o))
+PLANTED_ALL = $(PLANTED_OBJS) $(filter-out $(PLANTED_OBJS:$(BUILD)/planted/%=$(BUILD)/server/%),$(OBJS))
 PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_planted.a $(BUILD)/libpg_ha_os.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
 PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 # compiles faster
 
@@ -144,7 +158,7 @@ help:
 # Libraries for tests and measurements of the fence; never installed.
 MAGIC_FLAGS = -Wno-missing-field-initializers # for PG_MODULE_MAGIC of PostgreSQL 18, without shared/compat.hpp
 FENCE_MODULE = $(BUILD)/fence_module.so
-FENCE_OBJECTS = $(filter-out src/server/init.o, $(OBJS))
+FENCE_OBJECTS = $(filter-out $(BUILD)/server/init.o, $(OBJS))
 .PHONY: fence-module
 fence-module: $(FENCE_MODULE) $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so $(BUILD)/other_table_module.so
 $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so $(BUILD)/other_table_module.so: $(BUILD)/%.so: test/helpers/%.cpp

@@ -16,6 +16,7 @@ tools=/opt/pg_ha-tools # what root has unpacked from other releases of Debian; t
 postgres=${POSTGRES:-} # the major version that is asked for; else need_postgres chooses
 build=$(realpath -m "${BUILD:-$root/build}")
 logs=$build/log
+is_quick= # see use_quick_build
 
 # Enough to build the server module and the router.
 server_packages=(
@@ -324,15 +325,16 @@ jobs_for_build() {
 }
 
 # report_progress LABEL LOG: reports the elapsed time and the log's last count, such as Ninja's "[49/100]", until the
-# process is killed.  A terminal gets one line that changes each second, and a file gets a new line each minute.
+# process is killed.  A terminal gets one line that changes each second.  A file gets a new line every 15 s, and after
+# five minutes every minute.
 report_progress() {
-    local begun=$SECONDS next=60 count line
+    local begun=$SECONDS next=15 count line
     while sleep 1 >/dev/null 2>&1 && kill -0 $$ 2>/dev/null; do
         [ -t 1 ] || [ $((SECONDS - begun)) -ge "$next" ] || continue
         count=$(tail -n 10 "$2" | sed -nE 's,^ *\[?([0-9]+)/([0-9]+)\]? .*,\1 of \2,p' | tail -n 1)
         line="$1 $((SECONDS - begun)) s${count:+, $count}"
         if [ -t 1 ]; then printf '\r%s\e[K' "$line"; else say "$line"; fi
-        next=$((next + 60))
+        next=$((next + (next < 300 ? 15 : 60)))
     done
 }
 
@@ -359,10 +361,21 @@ run_logged() {
 }
 
 # Warnings are errors with the compilers of Debian 12, and always in continuous integration.  Newer compilers find new things.
-warnings_are_errors() { [ -n "${CI:-}" ] || [ "$(g++ -dumpversion)" = 12 ]; }
+# No warning ends the build of a newcomer's first commands.
+warnings_are_errors() { [ -z "$is_quick" ] && { [ -n "${CI:-}" ] || [ "$(g++ -dumpversion)" = 12 ]; }; }
+
+# The demo and the basic tier share a build without optimization, which compiles in half the time.  It has a directory
+# of its own, also for pg_ha.so, so that nothing that installs, packages or measures pg_ha finds its objects.
+# Clang compiles CMake's part, as for the sanitizers, because it is a third faster.  Debian's server headers bring it along.
+use_quick_build() { build=$build/quick is_quick=yes; }
+
+module_file() { if [ -n "$is_quick" ]; then echo "$build/pg_ha.so"; else echo "$root/pg_ha.so"; fi; }
 
 # configure DIRECTORY [OPTION]...
-configure() { cmake -S "$root" -B "$@" -G Ninja -DCMAKE_COMPILE_WARNING_AS_ERROR="$(warnings_are_errors && echo ON || echo OFF)"; }
+configure() {
+    cmake -S "$root" -B "$@" -G Ninja ${is_quick:+-DCMAKE_BUILD_TYPE=Quick -DCMAKE_CXX_COMPILER=clang++} \
+        -DCMAKE_COMPILE_WARNING_AS_ERROR="$(warnings_are_errors && echo ON || echo OFF)"
+}
 
 # For backups to S3 and to a repository host.  Debian has no SeaweedFS, and its sshd would start as a service.
 take_backup_servers() {
@@ -377,8 +390,8 @@ take_backup_servers() {
 make_module() {
     local variable compiler compilers=()
     if [ "$(cat "$build/major" 2>/dev/null)" != "$pg_version" ]; then
-        find "$root/src/server" -name '*.o' -delete
-        rm -rf "$root/pg_ha.so" "$build/server" "$build/planted" "$build"/*_module.so "$build/older_server.so"
+        find "$root/src/server" -name '*.o' -delete # where the releases up to 1.5 have some
+        rm -rf "$(module_file)" "$build/server" "$build/planted" "$build"/*_module.so "$build/older_server.so"
         echo "$pg_version" >"$build/major"
     fi
     for variable in CC=gcc CXX=g++; do
@@ -473,7 +486,7 @@ stage_release() {
 stage_postgres() {
     [ "$(cat "$build/major")" = "$pg_version" ] ||
         die 1 "pg_ha.so of this tree is for PostgreSQL $(cat "$build/major") by now; two versions at a time need two clones"
-    stage_with "$1" copy_build "${2:-$root/pg_ha.so}"
+    stage_with "$1" copy_build "${2:-$(module_file)}"
 }
 
 copy_build() {

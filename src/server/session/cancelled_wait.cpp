@@ -31,12 +31,12 @@ namespace pg_ha {
 
 namespace {
 
-volatile sig_atomic_t guarded = 0;
+volatile sig_atomic_t wait_is_guarded = 0;
 volatile sig_atomic_t let_go = 0;
 
 // Calls nothing but what a signal handler may.
 bool let_client_go() {
-    if (!guarded)
+    if (!wait_is_guarded)
         return false;
     int saved = errno;
     shutdown(MyProcPort->sock, SHUT_RDWR);
@@ -56,10 +56,10 @@ template <class... Given> void terminate(Given... given) {
     static volatile sig_atomic_t was_asked = 0;
     if (is_asked_to_leave() && !was_asked) {
         was_asked = 1;
-        if (guarded)
+        if (wait_is_guarded)
             return;
     }
-    if (postmaster_stops() || (was_asked && !guarded) ? !defer_termination() : !let_client_go())
+    if (postmaster_stops() || (was_asked && !wait_is_guarded) ? !defer_termination() : !let_client_go())
         die(given...);
 }
 
@@ -76,14 +76,14 @@ void cancelled_wait_at_login(int status) {
 void guard_wait() {
     if (MyBackendType != B_BACKEND || planted(Bug::last_check_off))
         return; // nobody is told anything
-    guarded = 1;
+    wait_is_guarded = 1;
     CHECK_FOR_INTERRUPTS(); // who came earlier still has it rolled back
 }
 
 bool client_was_let_go() { return let_go != 0; }
 
 bool end_wait_guard() {
-    guarded = 0;
+    wait_is_guarded = 0;
     bool gone = let_go != 0;
     let_go = 0;
     return gone;
