@@ -21,6 +21,9 @@ files_in() {
 # listed LIST [-v]: filters the files on standard input by those that t/LIST names.
 listed() { grep "${@:2}" -xFf <(files_in "$1") || true; }
 
+# Filters the files on standard input by those that have a short form (t/lib/PgHaShortForm.pm).
+with_short_form() { (cd "$root/t" && xargs -r grep -l '^use PgHaShortForm') || true; }
+
 # Puts its CPU time before each file on standard input, or "inf" if t/costs.txt lacks the file.
 with_costs() {
     awk 'NR == FNR { cost[$1] = $2; next } NF { print ($1 in cost ? cost[$1] : "inf"), $1 }' "$root/t/costs.txt" -
@@ -41,6 +44,19 @@ rotated() {
     say "${files[@]:first}" "${files[@]:0:first}"
 }
 
+# in_turn WORD...: prints one of them. Each commit takes the next one.
+in_turn() {
+    local words=("$@")
+    say "${words[$(git -C "$root" rev-list --count HEAD) % $#]}"
+}
+
+# The scenes of test/upgrade that continuous integration runs for this commit.
+scenes_in_turn() {
+    local others
+    mapfile -t others < <(basename -s .pl "$root"/test/upgrade/*.pl | grep -vxE 'routed|histories')
+    say routed histories "$(in_turn "${others[@]}")"
+}
+
 # changed_paths COMMIT: what differs from that commit, including the files that git does not track yet.
 changed_paths() {
     git -C "$root" diff --name-only --no-renames "$1" -- && git -C "$root" ls-files --others --exclude-standard
@@ -59,15 +75,21 @@ users_of() {
     sed -n 's|^t/\(.*\.pl\)$|\1|p' <<<"$users"
 }
 
+listed_subjects_of() {
+    awk -v path="/$1" '/^\// && index(path, $1) == 1 { for (i = 2; i <= NF; i++) print $i; exit }' \
+        "$root/t/subjects.txt"
+}
+
 # subjects_of PATH...: the tests of these paths, one on each line, in the words of t/subjects.txt.
 subjects_of() {
     local path
     for path; do
         case $path in
+            t/lib/PgHaUpgrade.pm) listed_subjects_of "$path" ;;
             t/lib/*) users_of "$path" ;;
             t/*.pl) [ ! -e "$root/$path" ] || say "${path#t/}" ;;
-            *) awk -v path="/$path" '/^\// && index(path, $1) == 1 { for (i = 2; i <= NF; i++) print $i; exit }' \
-                "$root/t/subjects.txt" ;;
+            test/upgrade/*.pl) [ ! -e "$root/$path" ] || say "upgrade:$(basename "$path" .pl)" ;;
+            *) listed_subjects_of "$path" ;;
         esac
     done | sort -u
 }

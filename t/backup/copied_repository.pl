@@ -6,6 +6,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use PgHaShortForm qw(end_short_form is_short_form);
 use PgHaSpare;
 use Test::More;
 
@@ -44,19 +45,22 @@ $cluster->hactl_says('spare', 1, qr/after the end of the archive/, 'late file ti
 $cluster->hactl_says('spare', 4, qr/in the future/, 'a future time is refused', $cluster->planning('2200-01-01 12:00'));
 
 # -- a rehearsal
-my $listing = "cd $copy; find . -printf '%p %s %T@\\n' | sort; ls $dir";
-$cluster->shell("chmod -R a-w $copy");
-my $untouched = $cluster->shell($listing);
-like(join(' ', $cluster->run_section('spare', 'Rehearsing a disaster', '/mnt/backups' => $copy)),
-    qr/^0 Restoring backup $newer .* took [\d.]+ s.*checked 2 databases.*last restored commit.*has passed/s,
-    'a rehearsal passes with read access');
-is($cluster->shell($listing), $untouched, 'and leaves nothing behind');
-$cluster->shell("chmod -R u+w $copy");
+if (!is_short_form()) {
+    my $listing = "cd $copy; find . -printf '%p %s %T@\\n' | sort; ls $dir";
+    $cluster->shell("chmod -R a-w $copy");
+    my $untouched = $cluster->shell($listing);
+    like(join(' ', $cluster->run_section('spare', 'Rehearsing a disaster', '/mnt/backups' => $copy)),
+        qr/^0 Restoring backup $newer .* took [\d.]+ s.*checked 2 databases.*last restored commit.*has passed/s,
+        'a rehearsal passes with read access');
+    is($cluster->shell($listing), $untouched, 'and leaves nothing behind');
+    $cluster->shell("chmod -R u+w $copy");
+}
 
 # -- a damaged backup
 $cluster->overwrite("$copy/backup/main/$newer/bundle/1", $_ * 300_000) for 1 .. 5;
 $cluster->restores_rows('spare', '1 2 3 4 5', 'an older backup replaces a damaged one', 'latest');
 like($cluster->last_restore, qr/"backup": "$older".*WARNING:  could not restore backup $newer/s, 'with a warning');
+end_short_form();
 $cluster->hactl_says('spare', 1, qr/could not restore backup $newer/, 'control: --backup has no fallback',
     qw(restore --to latest --backup), $newer);
 $cluster->hactl_says('spare', 0, qr/from backup $older/, '--backup also chooses for a cluster',

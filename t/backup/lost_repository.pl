@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP qw(decode_json);
+use PgHaShortForm qw(end_short_form);
 use PgHaSites;
 use Test::More;
 
@@ -59,6 +60,7 @@ $cluster->copy_all('london');
 $cluster->restores_rows('spare', '1 2 3 4 5 6 7 8 9', 'the second repository has no gap', 'latest');
 $cluster->backup_now('london');
 ok(!first_has_segment(), 'control: that WAL expires once it is copied');
+end_short_form();
 
 # -- the second repository continues while the first one is away
 $cluster->shell("mv $first $dir/away");

@@ -24,6 +24,7 @@ use Digest::MD5 qw(md5);
 use JSON::PP qw(decode_json);
 use PgHaOffSite;
 use PgHaSafety;
+use PgHaShortForm qw(is_short_form);
 use PgHaSpare;
 use Test::More;
 use Time::HiRes qw(time);
@@ -272,7 +273,7 @@ if ($has_second) {
     @choices = grep { $_ ne 'manifest_damage' } @choices;
     @script = ('second_full', map { pick(@choices) } 1 .. $length // 14);
 }
-for my $step ('full', @script, 'manifest_damage') {
+for my $step ('full', is_short_form() ? 'switchover' : (@script, 'manifest_damage')) {
     take_step($step);
     $cluster->give_up("seed $seed has a finding after: @history") if !Test::More->builder->is_passing;
 }

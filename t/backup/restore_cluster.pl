@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaManual;
 use PgHaRestore;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaRestore->new(limit => 900, settings => 'autovacuum = off');
@@ -57,6 +58,7 @@ like(PgHaCluster::read_file($cluster->secret($_)), qr{\A(?!\Q$old_id\E).*\Q$keys
     "$_ has a new ID, and the old keys")
     for $cluster->names;
 is(scalar(my @old = $cluster->old_directories), 3, 'each member keeps its old data');
+end_short_form();
 $cluster->hactl_says('paris', 0, qr{finished earlier}, 'a repetition changes nothing',
     $cluster->restore_arguments($time));
 $cluster->write_rows('paris', 10);

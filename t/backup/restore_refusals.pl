@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaRestore;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaRestore->new(limit => 900, settings => 'max_prepared_transactions = 1');
@@ -71,6 +72,8 @@ $cluster->must_run('mkdir', '-p', "$dir/rome.restore/clone");
 $cluster->must_run(qw(truncate -s 8T), "$dir/rome.restore/clone/sparse");
 with_check_of_rome($asks_for->(2**43), 0, qr{This restores}, 'the copy of an interrupted run counts as free space');
 $cluster->must_run('rm', '-r', "$dir/rome.restore");
+is($cluster->postmasters, $postmasters, 'these refusals have stopped no server');
+end_short_form();
 
 # -- mount points on the same file system, as container volumes can be
 SKIP: {

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaManual;
+use PgHaShortForm qw(end_short_form);
 use PgHaSpare;
 use Test::More;
 
@@ -58,6 +59,7 @@ my $between = sql('SELECT pg_walfile_name(pg_current_wal_lsn())');
 @extra = map { backup() } 1 .. 3;
 kept('the backups after it expire', $tested, $extra[2]);
 is_deeply([ glob "$repository/archive/main/*/*/$between*" ], [], 'and so does the WAL between them');
+end_short_form();
 $cluster->poll('london', "SELECT date_part('epoch', restorable_from) FROM ha_backups",
     ($cluster->backups('london'))[1]{stop} + 1, 'the span begins with the newest backup');
 my ($target) = map {/--to (.*)/} map { $_->{text} } PgHaManual::commands_of('docs/backups.md', 'Retention');

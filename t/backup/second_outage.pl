@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaOffSite;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use PgHaSpare;
 use Test::More;
 
@@ -118,6 +119,7 @@ my $found = outlast_retention();
 safety(is($found->{gap_accepted}, 0, 'no restore crosses the gap'));
 is($found->{gap_not_reported}, 0, 'the gap is reported');
 is($found->{copy_retains_wal}, 0, 'the primary has removed the WAL that was not copied');
+end_short_form();
 
 # -- the schedule, with runs that a restore has rolled back
 record_old_backup('second_repository', 'expired');

@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use PgHaSites;
 use Test::More;
 
@@ -42,6 +43,7 @@ $cluster->must('paris', qw(restore cleanup --yes));
 $cluster->write_rows('paris', 666);
 push @labels, $cluster->backup_now('paris');
 safety(is($cluster->labels('paris'), "@labels", 'no off-site backup is deleted'));
+end_short_form();
 $cluster->power_off('paris');
 
 # -- the first repository turns up, and its restore chooses the same timeline at the same point

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP;
+use PgHaShortForm qw(end_short_form);
 use PgHaSpare;
 use Test::More;
 
@@ -39,6 +40,7 @@ is(unlink(glob "$repository/archive/main/*/pg_ha.writer"), 1, 'a stanza of relea
 $cluster->hactl_says('spare', 1, $refusal, 'the copy cannot use that either', @setup);
 is_deeply([ glob "$repository/archive/main/*/*.history" ], [], 'the copy has archived nothing');
 $cluster->hactl_says('london', 0, qr/all archived WAL/, 'the original cluster keeps it', qw(backup check));
+end_short_form();
 
 # -- the operator is wrong, and the original cluster still runs
 $cluster->hactl_says('spare', 0, qr/are set up/, 'control: --take-over succeeds', @setup, '--take-over');

@@ -8,6 +8,7 @@ use JSON::PP qw(decode_json);
 use lib "$FindBin::Bin/../lib";
 use PgHaConfig;
 use PgHaCtl;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaConfig->new;
@@ -64,6 +65,7 @@ subtest 'settings' => sub {
     config(0, qr{^2 .* postgres on rome +reset work_mem$}m, 'the history names who changed what', 'history');
     is(scalar @{ decode_json(config(0, qr{^\{}, 'as JSON', qw(history --json)))->{versions} }, 3, 'with each version');
 };
+end_short_form();
 
 subtest q{pg_ha's own settings} => sub {
     config(0, qr{^retention_time = 2h in the whole cluster}, 'are passed on', qw(set pg_ha.retention_time=2h));

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaConfig;
 use PgHaCtl;
 use PgHaSession;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaConfig->new(limit => 900, settings => "pg_ha.lease_duration = '2s'\n");
@@ -69,6 +70,7 @@ subtest 'two commands raise a limit' => sub {
             'and has shut down cleanly, once');
     }
 };
+end_short_form();
 
 subtest 'two commands lower a limit, although the second is interrupted' => sub {
     my $primary = $cluster->wait_whole;

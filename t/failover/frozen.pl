@@ -10,6 +10,7 @@ use PgHaCluster;
 use PgHaLedger;
 use PgHaNegative;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -49,6 +50,7 @@ $cluster->wait_standby_of($old, $new);
 $cluster->poll($old, 'SELECT pg_is_in_recovery(), count(*) > 0 FROM ledger', 't|t', 'the old primary restarts in place as a standby and can be read');
 isnt($cluster->sql($old, 'SELECT reason FROM ha_cluster'), '', 'it says why it is what it is');
 $ledger->verify($new);
+end_short_form();
 
 # -- only its node worker is frozen; its backends go on, and nobody renews their lease
 sub worker_frozen {

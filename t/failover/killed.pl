@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSession;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaCluster->new(segment_mb => 16, limit => 600);    # segments as users have them
@@ -55,6 +56,7 @@ is($cluster->sql($new, "SELECT ('x' || substr(pg_walfile_name(pg_current_wal_lsn
 $cluster->poll($new, "SELECT count(*) > 0 FROM ha_events WHERE to_role = 'primary' AND reason <> ''", 't', 'ha_events tells the promotion with a reason');
 like($cluster->log_text($new), qr/accepting sessions after \d+ ms/, 'sessions were held until a standby had what they see');
 $old = comes_home($old);
+end_short_form();
 
 # -- kill -9 of all its processes at once: nobody is left to say goodbye
 # The kernel's answers (reset links, refused connections) and the end of the WAL stream must be enough.

@@ -6,6 +6,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use PgHaShortForm qw(end_short_form);
 use PgHaSlowDisks;
 use Test::More;
 
@@ -43,6 +44,7 @@ is($cluster->sql($_, $abandoned), 0, "$_ has not abandoned a promotion") for @st
 $cluster->delay_flushes(0);
 $cluster->ledger->verify($new);
 $cluster->end;
+end_short_form();
 
 SKIP: {
     skip 'needs the module with injected bugs', 1 if !$ENV{PG_HA_PLANTED_BINDIR};

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSafety;
 use PgHaSession;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaCluster->new(limit => 400, settings => "pg_ha.min_sync_standbys = 1\n");    # no primary acknowledges alone
@@ -88,6 +89,7 @@ my ($standby) = grep { $_ ne $primary && $_ ne 'london' } $cluster->names;
 like(session($standby)->ask("CALL ha_wait_for('$unheard')"), qr/HA011.*no longer part of this cluster's history/s, 'a standby does not wait for what is lost');
 is(session($standby)->ask("CALL ha_wait_for('$untold')"), '', 'but for what is not');
 safety(is($cluster->sql($primary, 'SELECT string_agg(id::text, \' \') FROM payment'), '0 -1', 'the rows say the same'));
+end_short_form();
 $cluster->start('london');
 
 # -- the next primary does not have the COMMIT, and dies before anybody else has its WAL

@@ -12,6 +12,7 @@ use PgHaManual;
 use PgHaPages qw(change_relation damage_page overwrite_page);
 use PgHaScenes;
 use PgHaSession;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my %options = (limit => 600);
@@ -51,6 +52,7 @@ $cluster->poll($_, defects_of('paris'), 'data_damaged', "$_ knows the defect aft
 $cluster->wait_whole;
 $cluster->kill_everything('london');
 is($cluster->wait_primary(qw(paris rome)), 'rome', 'the sound standby is elected despite its lower priority');
+end_short_form();
 $cluster->start('london');
 $cluster->wait_home('london');
 $cluster->write_node_settings('paris');

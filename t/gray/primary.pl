@@ -8,6 +8,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
 use PgHaGray;
 use PgHaGrayCase qw(gray_primary);
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $why_not = PgHaGray::unavailable();
@@ -18,6 +19,7 @@ $cluster->sql('london', "CREATE TABLESPACE space LOCATION '" . $cluster->tablesp
 
 gray_primary($cluster, name => 'postmaster hangs', reason => 'postmaster_hangs',
     fault => sub { $cluster->hang_postmaster(@_) }, repair => sub { $cluster->resume_postmaster(@_) });
+end_short_form();
 
 gray_primary($cluster, name => 'firewall drops new connections', reason => 'unreachable',
     fault => sub { $cluster->block_port(@_) }, repair => sub { $cluster->heal });

@@ -10,6 +10,7 @@ use File::Path qw(remove_tree);
 use PgHaCluster;
 use PgHaCtl;
 use PgHaInstalled qw(install_all start_by_pg_ctl);
+use PgHaShortForm qw(long_subtest);
 use Test::More;
 
 my $cluster = PgHaCluster->new(limit => 900);
@@ -82,7 +83,7 @@ subtest 'reinit from a damaged primary' => sub {
     $cluster->poll('rome', $is_marked, 'f', 'an operator accepts the loss');
 };
 
-subtest 'reinit of a standby that cannot start' => sub {
+long_subtest 'reinit of a standby that cannot start' => sub {
     my $files = files_of('rome');
     $cluster->stop('rome', 'immediate');
     my $config = $cluster->data('rome') . '/postgresql.conf';
@@ -97,7 +98,7 @@ subtest 'reinit of a standby that cannot start' => sub {
     is_deeply(files_of('rome'), $files, 'and its settings');
 };
 
-subtest 'reinit without a data directory' => sub {
+long_subtest 'reinit without a data directory' => sub {
     $cluster->stop('rome', 'immediate');
     remove_tree($cluster->data('rome'));
     $ctl->says(0, qr{has lost its data directory.*pg_ha.zone = south}s, 'reinit', on('rome', 'reinit', '--yes'));
@@ -124,7 +125,7 @@ $cluster->sql($primary, q{SELECT ha_config_replace(hba => 'host all app 127.0.0.
 $cluster->sql($primary, q{SELECT ha_config_set('work_mem', '9MB')});
 $cluster->poll($_, 'SHOW work_mem', '9MB', "$_ has the cluster-wide configuration") for @servers;
 
-subtest 'leave is refused' => sub {
+long_subtest 'leave is refused' => sub {
     my ($standby, $other) = grep { $_ ne $primary } @servers;
     my $files = files_of($standby);
     $ctl->says(1, qr{needs confirmation}, 'without confirmation', on($standby, 'leave'));
@@ -149,7 +150,7 @@ subtest 'leave is refused' => sub {
     $primary = $cluster->wait_whole;
 };
 
-subtest 'a primary that has left joins again' => sub {
+long_subtest 'a primary that has left joins again' => sub {
     my $former = $primary;
     $ctl->comes_to_say(0, qr{would switch over}, 'it can leave', on($former, 'leave', '--dry-run'));
     PgHaCluster::write_file("$dir/invitation", $ctl->says(0, qr{secret}, 'an invitation', on($former, 'invite')));
@@ -165,7 +166,7 @@ subtest 'a primary that has left joins again' => sub {
     $primary = $cluster->wait_whole;
 };
 
-subtest 'commands find the server through PGDATA' => sub {
+long_subtest 'commands find the server through PGDATA' => sub {
     local $ENV{PGDATA} = $cluster->data($primary);
     PgHaCluster::write_file("$ENV{PGDATA}.lock", '');    # as pg_hactl run leaves it
     $ctl->says(0, qr{.}, "@{$_}", @{$_}) for ['invite'], [qw(diverged list)];
@@ -186,7 +187,7 @@ subtest 'the primary leaves' => sub {
     $cluster->stop($former);
 };
 
-subtest 'a standby leaves, and is interrupted' => sub {
+long_subtest 'a standby leaves, and is interrupted' => sub {
     my ($standby) = grep { $_ ne $primary } @servers;
     $cluster->poll($primary, 'SELECT voters FROM ha_cluster', 1, 'the primary is the only voter');
     $ctl->says(1, qr{cannot switch over.*HINT:.*on the standbys}s, 'the primary cannot leave first',
@@ -206,7 +207,7 @@ subtest 'a standby leaves, and is interrupted' => sub {
     $cluster->ledger->wait(20, 'without it');
 };
 
-subtest 'the last server leaves' => sub {
+long_subtest 'the last server leaves' => sub {
     $cluster->sql($primary, q{CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql
         AS 'BEGIN PERFORM FROM ledger; END'; CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()});
     is(($cluster->try_sql($primary, 'SELECT ha_drill_table(NULL)'))[2], '', 'a drill fires no event trigger');

@@ -10,6 +10,7 @@ use PgHaCluster;
 use PgHaCtl;
 use PgHaInstalled qw(install_all invitation_of start_by_pg_ctl);
 use PgHaSession;
+use PgHaShortForm qw(end_short_form);
 use PgHaWitness;
 use Test::More;
 
@@ -100,6 +101,7 @@ subtest 'one command on a standby' => sub {
     is($found, '', 'no output, log, WAL or data file has the new secret or password');
     like($cluster->log_text($primary), qr/SCRAM-SHA-256\$/, 'control: the log has the statement with the verifier');
 };
+end_short_form();
 
 subtest 'refusals' => sub {
     my $before = credentials();

@@ -11,6 +11,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
 use PgHaManual;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $completion = PgHaCluster::from_tree('contrib/completion/pg_hactl.bash');
@@ -155,6 +156,7 @@ $cluster->start('oslo');
 streams('oslo');
 is($cluster->sql('oslo', 'SHOW pg_ha.node_name'), 'oslo', 'the adopted backup is a member under its own name');
 $cluster->stop('oslo');
+end_short_form();
 
 # A backup from beyond the fork: london's, as it was before it was rewound, has WAL that the cluster has not.
 my $label = PgHaCluster::read_file("$oslo/backup_label.old");

@@ -28,11 +28,14 @@ my @every_file = sort map {s{^t/}{}r} glob 't/*/*.pl';
 my @in_two_parts = map { @{ $tier{$_} } } qw(basic rest);
 is_deeply([ selected() ], $tier{basic}, 'the basic tier is the default');
 is_deeply(sorted(files(@{ $tier{all} })), \@every_file, '--all has every file');
-is_deeply(sorted(files(@in_two_parts)), \@every_file, 'the basic tier and --rest have each file once');
+my @shortened = grep { PgHaCluster::read_file("t/$_") =~ /^use PgHaShortForm/m } @every_file;
+is_deeply(sorted(files(@in_two_parts)), sorted(@every_file, @shortened),
+    'the basic tier and --rest have each file once, and both have each file with a short form');
 is_deeply(sorted(uniq(steps(@in_two_parts))), sorted(steps(@{ $tier{all} })), 'and each step');
 is_deeply([ files(selected(qw(--only tap))) ], [ files(@{ $tier{all} }) ], '--only runs a whole step');
-my $others = files(@{ $tier{rest} });
-like($tier{basic}[-1], qr/^left out: .*lint.*sanitizers, $others of/, 'the basic tier names what it leaves out');
+my ($others, $long_forms) = (files(@{ $tier{rest} }) - @shortened, scalar @shortened);
+like($tier{basic}[-1], qr/^left out: .*lint.*simulations, sanitizers, $others of .*long forms of $long_forms files/,
+    'the basic tier names what it leaves out');
 unlike($tier{all}[-1], qr/left out/, '--all leaves nothing out');
 
 my %cost = PgHaCluster::read_file('t/costs.txt') =~ /^(\S+) (\d+)$/mg;
@@ -40,6 +43,18 @@ my @costs = map { $cost{$_} // () } files(@{ $tier{all} });
 is_deeply(\@costs, [ sort { $b <=> $a } values %cost ], 'the most expensive files start first');
 is_deeply([ files(selected(qw(--all --quick))) ], [ grep { ($cost{$_} // 0) <= 20 } files(@{ $tier{all} }) ],
     '--quick leaves those out');
+
+# -- short forms
+my $harness = PgHaHarness->new;
+my $with_parts = $harness->file('parts', q{use PgHaShortForm qw(end_short_form long_subtest);
+    long_subtest(middle => sub { pass('inside') }); pass('case'); end_short_form(); pass('rest')});
+
+sub checks_with {
+    my (@environment) = @_;
+    return join ' ', map {/^ok \d+ - (\w+)/} lines_of(qw(env -u PG_HA_SHORT_FORM), @environment, $^X, $with_parts);
+}
+is(checks_with(), 'middle case rest', 'a file runs in full');
+is(checks_with('PG_HA_SHORT_FORM=1'), 'case', 'unless its short form is requested');
 
 # -- guarantees and commands
 sub guarantee_tables {
@@ -80,7 +95,34 @@ is(subjects_of(map {"t/failover/$_.pl"} qw(killed removed)), 'failover/killed.pl
 is(subjects_of('t/lib/PgHaGrayFaults.pm'),
     'gray/judge_controls.pl gray/judged.pl gray/large_flush.pl gray/shared_pause.pl harness/tiers.pl',
     'a library, the files that name it or one of its users');
+is(subjects_of('src/cli/upgrade/rollback.cpp'), 'unit:cli upgrade:refusals upgrade:witness',
+    'the code of the upgrade, real upgrades');
+is(subjects_of('test/upgrade/locks.pl'), 'upgrade:locks', 'a scene of the upgrade, itself');
 like(subjects_of('new_file'), qr/^basic.txt /, 'an unknown path, the basic tier');
 my @words = split ' ', PgHaCluster::read_file('t/subjects.txt') =~ s/^#.*//mgr;
 is_deeply([ grep { m{^/} ? !(() = glob ".$_*") : !/:/ && !-e "t/$_" } @words ], [], 'each path of subjects.txt exists');
+is_deeply([ grep { !-e "test/upgrade/$_.pl" } map {/^upgrade:(.*)/} @words ], [], 'and so does each scene');
+
+# A repository that has only the scripts and the lists gets a new file.
+my @for_upgrade = lines_of('bash', '-ec', <<'END', $harness->dir . '/clone');
+mkdir -p "$0/src/cli/upgrade" "$0/t"
+cp -r scripts "$0"
+cp t/*.txt "$0/t"
+cd "$0"
+git init -q && git add .
+git -c user.name=test -c user.email=test@example.invalid -c commit.gpgsign=false commit -qm 'Without the file'
+touch src/cli/upgrade/rollback.cpp
+scripts/test --changed --list
+END
+is_deeply([ grep {/upgrade/} @for_upgrade ], [qw(step:upgrade upgrade:refusals upgrade:witness)],
+    '--changed runs those scenes');
+
+# -- continuous integration. This function takes the place of git, which counts the commits.
+my @taken = lines_of('bash', '-c', <<'END');
+. scripts/lib.sh; . scripts/selection.sh
+git() { echo "$commit"; }
+for ((commit = 100; commit < 120; commit++)); do scenes_in_turn; done
+END
+is_deeply(sorted(uniq @taken), sorted(map {m{(\w+)[.]pl}} glob 'test/upgrade/*.pl'),
+    'twenty commits in a row take every scene of the upgrade');
 done_testing();

@@ -15,16 +15,18 @@ use PgHaHttp;
 use PgHaLedger;
 use PgHaNetwork;
 use PgHaReader;
+use PgHaShortForm qw(end_short_form is_short_form);
 use Test::More;
 use Time::HiRes qw(time);
 
 my $pgbouncer = '/usr/sbin/pgbouncer';
-plan skip_all => "there is no $_" for grep { !-x } $PgHaHaproxy::program, $pgbouncer;
+plan skip_all => "there is no $_" for grep { !-x } $PgHaHaproxy::program, is_short_form() ? () : $pgbouncer;
 
 my $no_partition = PgHaNetwork::unavailable();
 my $cluster = ($no_partition ? 'PgHaCluster' : 'PgHaNetwork')->new(http => 1, more_ports => 9, settings => "pg_ha.lease_duration = '1s'\n");
 my $dir = $cluster->dir;
-my @configurations = qw(documented ours pooled);
+sub tested { return is_short_form() ? 'ours' : @_; }    # of these configurations
+my @configurations = tested(qw(documented ours pooled));
 my @ports = @{ $cluster->{more_ports} };
 my %port = map { $_ => shift @ports } $cluster->names;    # their PgBouncers'
 $cluster->start_all;
@@ -50,7 +52,7 @@ auth_file = $dir/users
 pool_mode = transaction
 ignore_startup_parameters = options
 END
-    $cluster->start_program('programs', $pgbouncer, '-q', "$dir/$name.ini");
+    $cluster->start_program('programs', $pgbouncer, '-q', "$dir/$name.ini") if !is_short_form();
 }
 my %text = (documented => PgHaHaproxy::documented($cluster), ours => $ours, pooled => $pooled);
 PgHaHaproxy::start($cluster, $_, $text{$_}, splice @ports, 0, 2) for @configurations;
@@ -58,8 +60,8 @@ PgHaHaproxy::start($cluster, $_, $text{$_}, splice @ports, 0, 2) for @configurat
 # -- through four faults
 
 my %writer = map { $_ => PgHaLedger->new($cluster, pause_us => 20_000, connect_ms => 3000, sessions => 2, pipelined => $_ eq 'pooled' ? 0 : 1) } @configurations;
-my %reader = map { $_ => PgHaReader->new($cluster, "$_-readers") } qw(documented ours);
-$writer{$_}->start($_) for qw(documented pooled ours);    # who is read to the end has the newest rows
+my %reader = map { $_ => PgHaReader->new($cluster, "$_-readers") } tested(qw(documented ours));
+$writer{$_}->start($_) for tested(qw(documented pooled ours));    # who is read to the end has the newest rows
 $writer{$_}->wait(50, "through HAProxy, $_ configuration") for @configurations;
 $reader{$_}->wait(20, "through HAProxy, $_ configuration") for sort keys %reader;
 
@@ -85,7 +87,8 @@ sub follows {
     return $new;
 }
 
-my $second = follows('kill -9 of the primary', sub { $cluster->kill_everything('london') }, qw(ours pooled documented));
+my $second = follows('kill -9 of the primary', sub { $cluster->kill_everything('london') }, tested(qw(ours pooled documented)));
+end_short_form();
 $cluster->start('london');
 $cluster->wait_home('london');
 my $third = follows('switchover', sub { $cluster->switch_over($second) }, qw(ours pooled documented));

@@ -40,8 +40,11 @@ my $test = $$;             # not a child that it forks
 my $tree = dirname(abs_path(__FILE__)) . '/../..';    # of this repository
 
 # Tests take what users take: commands from the documents, scripts from contrib/.  Root's files can't be read later, so scripts/test
-# has a copy of these.
-sub tree { return ($_[0] =~ m{^build/} ? $tree : $ENV{PG_HA_TREE} // $tree) . "/$_[0]"; }
+# has a copy of these, and one of the build's programs.
+sub tree {
+    my ($path) = @_;
+    return $path =~ m{^build/(.*)} ? ($ENV{PG_HA_BUILD} // "$tree/build") . "/$1" : ($ENV{PG_HA_TREE} // $tree) . "/$path";
+}
 sub from_tree { return read_file(tree($_[0])); }
 sub documented_grants { return from_tree('docs/install.md') =~ m{-c "(GRANT EXECUTE ON FUNCTION .*? TO replicator)"}s; }
 

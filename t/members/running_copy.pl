@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
 use PgHaNetwork;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 if (my $why = PgHaNetwork::unavailable()) { plan(skip_all => $why); }
@@ -60,6 +61,7 @@ sub stop_rome_beside_old_copy {
 }
 
 ok(!stop_rome_beside_old_copy(), 'an old copy does not replace the stopped member');
+end_short_form();
 $cluster->start('rome');
 wait_for_stream_to($rome);
 $cluster->wait_ready('london');

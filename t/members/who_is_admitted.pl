@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use File::Path qw(remove_tree);
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaCluster->new(nodes => [qw(london paris rome stranger)], limit => 420);
@@ -42,6 +43,52 @@ sub throw_away {
     remove_tree($data, $state);
     $own = $cluster->log_size('stranger');
 }
+
+# -- who may copy the data may not therefore rule the cluster: no backup has its secret, and the members' role cannot read it
+my ($key) = PgHaCluster::read_file($cluster->secret('london')) =~ /^secret (\w{64})$/m;
+ok($key, 'there is a secret');
+sub as_replicator {
+    my ($query) = @_;
+    my ($status, $out, $err) = PgHaCluster::run_command(20, "$cluster->{bindir}/psql", qw(-XAtq -h 127.0.0.1 -U replicator -d postgres -p),
+        $cluster->node('london')->{port}, '-c', $query);
+    return $status == 0 ? $out : $err;
+}
+like(as_replicator("SELECT length(pg_read_binary_file('PG_VERSION'))"), qr/^\d+$/, 'it may read files of the data directory');
+unlike(as_replicator("SELECT pg_read_binary_file('$_')"), qr/^\\x/, "but not $_") for $cluster->secret('london'), 'pg_ha.secret', '../london.pg_ha/secret';
+sub back_up {
+    remove_tree($data, $state);
+    $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', $data, qw(-h 127.0.0.1 -U replicator -c fast --no-sync -p), $cluster->node('london')->{port});
+}
+back_up();
+my ($found) = (PgHaCluster::run_command(60, 'grep', '-rla', $key, $data))[1];
+is($found, '', 'no file of a base backup has the secret');
+
+# -- a backup is restored at an address that is not in pg_ha.peers, while the server whose name it has is down
+my %elsewhere = ('pg_ha.peers' => "'" . join(', ', map { '127.0.0.1:' . $cluster->node($_)->{peer_port} } @members) . "'");
+my $rome = identity('rome');
+$cluster->stop('rome', 'fast');
+$cluster->write_node_settings('stranger', 'pg_ha.node_name' => q{'rome'}, %elsewhere);
+$cluster->start('stranger');
+sub by_itself {
+    my ($what) = @_;
+    is($cluster->sql('stranger', 'SELECT pg_is_in_recovery()'), 'f', "$what: it is open for writes");
+    $cluster->sql('stranger', 'INSERT INTO ledger SELECT coalesce(max(id), 0) + 1, 0 FROM ledger');
+    pass("$what: and a commit does not wait for anybody");
+    is($cluster->sql('stranger', 'SELECT role FROM ha_cluster'), 'passive', "$what: it is in no cluster");
+}
+by_itself('restored');
+like($cluster->log_text('stranger', $own), qr/copy of a member of a cluster, without its secret.*HINT:  .*pg_hactl clone.*ha_bootstrap/s,
+    'its log says what it is, and what it can be');
+$cluster->stop('stranger', 'fast');
+$cluster->start('stranger');
+by_itself('restored, started again');
+is(identity('rome'), $rome, 'in the cluster rome is still the one that is down');
+$cluster->start('rome');
+three_vote('and comes back as a voter');
+$cluster->sql('stranger', 'SELECT ha_bootstrap()');
+is($cluster->sql('stranger', 'SELECT ha_is_primary()'), 't', 'the restored server becomes the first of a cluster of its own');
+throw_away();
+end_short_form();
 
 # -- it calls itself rome
 my $offset = $cluster->log_size('rome');
@@ -146,51 +193,6 @@ SKIP: {
     is(identity('paris'), $paris, 'an operator says that it has moved: it is the member that it was');
     three_vote('... and votes');
 }
-
-# -- who may copy the data may not therefore rule the cluster: no backup has its secret, and the members' role cannot read it
-my ($key) = PgHaCluster::read_file($cluster->secret('london')) =~ /^secret (\w{64})$/m;
-ok($key, 'there is a secret');
-sub as_replicator {
-    my ($query) = @_;
-    my ($status, $out, $err) = PgHaCluster::run_command(20, "$cluster->{bindir}/psql", qw(-XAtq -h 127.0.0.1 -U replicator -d postgres -p),
-        $cluster->node('london')->{port}, '-c', $query);
-    return $status == 0 ? $out : $err;
-}
-like(as_replicator("SELECT length(pg_read_binary_file('PG_VERSION'))"), qr/^\d+$/, 'it may read files of the data directory');
-unlike(as_replicator("SELECT pg_read_binary_file('$_')"), qr/^\\x/, "but not $_") for $cluster->secret('london'), 'pg_ha.secret', '../london.pg_ha/secret';
-sub back_up {
-    remove_tree($data, $state);
-    $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', $data, qw(-h 127.0.0.1 -U replicator -c fast --no-sync -p), $cluster->node('london')->{port});
-}
-back_up();
-my ($found) = (PgHaCluster::run_command(60, 'grep', '-rla', $key, $data))[1];
-is($found, '', 'no file of a base backup has the secret');
-
-# -- a backup is restored at an address that is not in pg_ha.peers, while the server whose name it has is down
-my %elsewhere = ('pg_ha.peers' => "'" . join(', ', map { '127.0.0.1:' . $cluster->node($_)->{peer_port} } @members) . "'");
-my $rome = identity('rome');
-$cluster->stop('rome', 'fast');
-$cluster->write_node_settings('stranger', 'pg_ha.node_name' => q{'rome'}, %elsewhere);
-$cluster->start('stranger');
-sub by_itself {
-    my ($what) = @_;
-    is($cluster->sql('stranger', 'SELECT pg_is_in_recovery()'), 'f', "$what: it is open for writes");
-    $cluster->sql('stranger', 'INSERT INTO ledger SELECT coalesce(max(id), 0) + 1, 0 FROM ledger');
-    pass("$what: and a commit does not wait for anybody");
-    is($cluster->sql('stranger', 'SELECT role FROM ha_cluster'), 'passive', "$what: it is in no cluster");
-}
-by_itself('restored');
-like($cluster->log_text('stranger', $own), qr/copy of a member of a cluster, without its secret.*HINT:  .*pg_hactl clone.*ha_bootstrap/s,
-    'its log says what it is, and what it can be');
-$cluster->stop('stranger', 'fast');
-$cluster->start('stranger');
-by_itself('restored, started again');
-is(identity('rome'), $rome, 'in the cluster rome is still the one that is down');
-$cluster->start('rome');
-three_vote('and comes back as a voter');
-$cluster->sql('stranger', 'SELECT ha_bootstrap()');
-is($cluster->sql('stranger', 'SELECT ha_is_primary()'), 't', 'the restored server becomes the first of a cluster of its own');
-$cluster->stop('stranger', 'fast');
 
 # -- it is restored without pg_ha
 back_up();

@@ -7,10 +7,11 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaSession;
+use PgHaShortForm qw(is_short_form);
 use PgHaSlowDisks;
 use Test::More;
 
-my $rounds = $ENV{PG_HA_SWITCHOVERS} // 8;
+my $rounds = $ENV{PG_HA_SWITCHOVERS} // (is_short_form() ? 1 : 8);
 my $cluster = PgHaSlowDisks->new(
     limit => 200 + 60 * $rounds,
     settings => "pg_ha.drain_timeout = 100ms\nmax_wal_size = 64MB\nwal_keep_size = 32MB\n"

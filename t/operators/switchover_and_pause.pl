@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSession;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -50,7 +51,8 @@ ok(!$cluster->bring_back('london', 'paris'), 'london is a standby again, without
 is($cluster->postmaster('london'), $pid, 'under the same postmaster');
 is($cluster->sql('london', 'SELECT cause_code FROM ha_failovers'), 'switchover', 'london records its own switchover as one');
 $cluster->wait_ready('paris');
-$cluster->ledger->stop;
+$cluster->ledger->verify('paris');
+end_short_form();
 
 # -- switchover to the best, when flushed WAL ends within a record, as the WAL writer leaves it while nobody commits: no standby can replay that far
 my @flushers = map { $cluster->process('paris', $_) } 'checkpointer', 'background writer', 'walwriter';

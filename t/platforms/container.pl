@@ -11,6 +11,7 @@ use PgHaContainers;
 use PgHaHttp;
 use PgHaManual;
 use PgHaRouter;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 if (my $reason = PgHaContainers->unavailable) { plan skip_all => $reason; }
@@ -93,6 +94,7 @@ for my $case ([qw(london primary)], [qw(paris streaming)]) {
     is("$status $out", "0 $case->[1]\n", "the image's health check passes on $case->[0] with any search_path");
 }
 $cluster->sql('london', 'ALTER DATABASE postgres RESET search_path');
+end_short_form();
 
 # -- a container is killed, and started again with other settings
 

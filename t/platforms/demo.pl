@@ -52,6 +52,11 @@ demo --once --packages "$dir"
 END
 safety(unlike($output, qr/ [1-9]\d* of \d+ .*lost/, 'the demo loses no row'));
 like("$status $output", qr/^0 .*^failover \d+ ms, 0 of \d+ acknowledged writes lost\n\z/ms, 'it runs from packages');
+my $query = qr/=\# SELECT name, role, [\w, ]+ FROM ha_status[(][)];\n/;
+my $answer = qr/$query(?:.*[|+].*\n)*? +(n\d) +[|] primary +[|] alive /;
+my ($before, $killed, $after) = $output =~ /$answer(?s:.*)killed the postmaster of (n\d)(?s:.*)$answer/;
+ok($killed && $before eq $killed && $after ne $killed, 'ha_status() shows the primary before and after the failover')
+    or diag($output);
 
 ($status, $output) = run_script(<<'END');
 mount -t overlay overlay -o "lowerdir=$dir/server/usr:$dir/router/usr:/usr" /usr
@@ -64,13 +69,13 @@ demo --again --once
 END
 like($output, qr/using the installed pg_ha.*^failover \d+ ms, 0 of/ms, 'it runs an installed pg_ha');
 like("$status $output", qr/^1 .*^failover \d+ ms, [1-9]\d* of \d+ [^\n]*\n\z/ms, 'control: it fails if rows are lost');
-ok(!-e "$dir/build/build.ninja", 'nothing was compiled');
+is_deeply([ grep {-e} map {"$dir/build/$_"} qw(build.ninja quick) ], [], 'nothing was compiled');
 
 ($status, $output) = run_script(<<'END');
 mount -t overlay overlay -o "lowerdir=$dir/server/usr:/usr" /usr
-source "$tree/scripts/lib.sh"
+BUILD=$PG_HA_BUILD source "$tree/scripts/lib.sh"
 pg_version=$major pg_bindir=/usr/lib/postgresql/$major/bin
-stage_postgres "$dir/beside"
+stage_postgres "$dir/beside" "$dir/server/usr/lib/postgresql/$major/lib/pg_ha.so"
 END
 is("$status $output", '0 ', 'a private tree is made without writing to an installed pg_ha');
 

@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaMachine;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 use Time::HiRes qw(sleep time);
 
@@ -55,6 +56,7 @@ $cluster->thaw('london');
 $cluster->wait_standby_of('london', $new);
 like($cluster->log_text('london', $log), qr{all server processes terminated; reinitializing}, 'london has restarted in place');
 unbroken('london', $unit, 'a demotion in place');
+end_short_form();
 $cluster->wait_ready($new);
 
 # -- rewind in place

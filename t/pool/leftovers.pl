@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaPool;
+use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(message simple startup_packet);
 use Test::More;
 
@@ -113,6 +114,7 @@ for my $case ([ 1, qr/^1; SELECT 1; ready I/ ], [ 0, qr/^FATAL XX000; closed .* 
     is($earlier->query('SELECT 1::hidden'), 'ERROR 42704; ready I', 'the router gives the client another backend');
 }
 $cluster->end;
+end_short_form();
 
 # -- a backend whose report misses a setting
 SKIP: {

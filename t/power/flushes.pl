@@ -11,6 +11,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
 use PgHaPower;
 use PgHaScenes;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $why_not = PgHaPower::unavailable();
@@ -121,6 +122,7 @@ for my $case (
         $reached = grep { cut_at($step, $process, $_) } @numbers;
     }
     cmp_ok($reached, '>', 0, "the power failed at $reached flushes of $what");
+    end_short_form();
 }
 
 # The watermark is not flushed, so it can only be too low.

@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaChanges;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaChanges->started;
@@ -24,6 +25,7 @@ sub restore_role {
 $cluster->try_change(q{A template of `pg_hba.conf` drops the members' lines},
     make => sub { apply_template(); $cluster->reload },
     says => qr/refuses the other members' login.*a failover is not possible/s);
+end_short_form();
 
 $cluster->try_change('The same template, without a reload',
     make => \&apply_template,

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
 use PgHaSchemaHosts;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $why_not = PgHaGray::unavailable();
@@ -54,6 +55,7 @@ differ('a time zone and a dictionary',
     rome => [ without('dictionaries', 'synonym_sample.syn'), '.*"synonyms": could not open synonym file' ]);
 is($cluster->sql('london', q{SELECT bool_and(can_serve AND can_be_promoted) FROM ha_fitness WHERE name <> 'london'}),
     't', 'both standbys stay fit');
+end_short_form();
 
 differ('an older library, and one without its dependency',
     paris => [ with_library('hstore', 'cp "${0%/*}/citext.so" "$0"'), '.*could not find function "ghstore_\w+"' ],

@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaChanges;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 # One standby lacks the application's line in pg_hba.conf, and alone has the last row. Returns the winner, both
@@ -33,6 +34,7 @@ ok($cluster->application_writes($winner), '... and admits the application');
 $cluster->start($old);
 $cluster->wait_status(qr/^1: degraded.*$flawed differs from $winner/s, 'the status still blames the right member');
 $cluster->end;
+end_short_form();
 
 SKIP: {
     my $bindir = $ENV{PG_HA_PLANTED_BINDIR} // '';

@@ -7,6 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use Test::More;
 
 my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '3s'\n");
@@ -52,6 +53,7 @@ $cluster->start('rome');
 my $primary = $cluster->wait_whole;
 $cluster->kill_postmaster($primary);
 opens_as($primary, 'standby', 'kill -9 of the postmaster');
+end_short_form();
 $cluster->start($primary);
 $cluster->wait_home($primary);
 

@@ -12,6 +12,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaRestore;
 use PgHaSafety;
 use PgHaScenes qw(make_filler);
+use PgHaShortForm qw(end_short_form);
 use PgHaStartupWarnings qw(expect_startup_warning);
 use Test::More;
 
@@ -161,6 +162,7 @@ sub copy_with_late_file {
 my $name = diverge_and_fail_over('late');
 rewind($name);
 promote_and_compare($name, 'a rewind');
+end_short_form();
 
 # -- a crash restart
 $name = standby();

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSafety;
 use PgHaScenes;
+use PgHaShortForm qw(end_short_form is_short_form);
 use PgHaUntouched;
 use Test::More;
 use Time::HiRes qw(time);
@@ -38,17 +39,19 @@ sub came_home {
 # -- the old primary is down, and its rejoin is tried without a primary, or with the wrong one
 my $new = die_diverged($cluster, 'london', 2000);
 $cluster->ledger->stop;
-my @attempts = rejoins_without_leader($cluster, 'london', $new);
-my @good = grep { $_->{refused} && $_->{identical} } @attempts;
-is(@good . ' of ' . @attempts, '100 of 100', 'attempts without the primary that was meant left every byte as it was');
-diag("$_->{kind}: $_->{log}") for grep { !$_->{refused} } @attempts;
 my $data = $cluster->data('london');
-my ($contents, $fingerprint) = (contents_of($cluster, $data), fingerprint($data));
-cmp_ok(scalar(() = $contents =~ /\n/g), '>', 900, 'the content of every file was looked at');
-change_a_bit();
-isnt(contents_of($cluster, $data), $contents, 'one changed bit is noticed by the content');
-isnt(fingerprint($data), $fingerprint, '... and by the time');
-change_a_bit();
+if (!is_short_form()) {
+    my @attempts = rejoins_without_leader($cluster, 'london', $new);
+    my @good = grep { $_->{refused} && $_->{identical} } @attempts;
+    is(@good . ' of ' . @attempts, '100 of 100', 'attempts without the primary that was meant left every byte as it was');
+    diag("$_->{kind}: $_->{log}") for grep { !$_->{refused} } @attempts;
+    my ($contents, $fingerprint) = (contents_of($cluster, $data), fingerprint($data));
+    cmp_ok(scalar(() = $contents =~ /\n/g), '>', 900, 'the content of every file was looked at');
+    change_a_bit();
+    isnt(contents_of($cluster, $data), $contents, 'one changed bit is noticed by the content');
+    isnt(fingerprint($data), $fingerprint, '... and by the time');
+    change_a_bit();
+}
 
 # In a file of london; or changes it back.
 sub change_a_bit {
@@ -101,6 +104,7 @@ $cluster->start('london');
 my ($from, $to) = PgHaCluster::read_file("$aside/range.txt") =~ m{^from\s+(\S+)\nto\s+(\S+)}m;
 my (undef, $records) = PgHaCluster::run_command(20, "$cluster->{bindir}/pg_waldump", '-p', $aside, '-t', 1, '-s', $from, '-e', $to);
 cmp_ok(scalar(() = $records =~ m{desc: INSERT}g), '>=', 2000, 'pg_waldump reads the lost rows there');
+end_short_form();
 
 # -- a primary is frozen past its lease, with WAL that it could not send: it is rewound under the same postmaster
 my $old = $new;

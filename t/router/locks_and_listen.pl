@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaRouter;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(simple);
 use Test::More;
 
@@ -157,6 +158,7 @@ is($open->value($own_locks), '0 5 1 ExclusiveLock', 'a session keeps its lock al
 state_has_survived('a switchover');
 ok(recognizes_own_notification($_), 'a listener recognizes its own notification after a move') for $listener, $holder;
 undef $_ for $slow, $open, $running, @rivals, @notifiers, @reapers;
+end_short_form();
 
 # -- a switchover that is given up, because the successor does not replay
 wait_for_standbys();

@@ -12,6 +12,7 @@ use IO::Socket::INET;
 use PgHaCluster;
 use PgHaRouter;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
@@ -249,6 +250,7 @@ for my $fault ([ 'kill -9', 'kill_everything', 'start' ], [ 'freeze', 'freeze', 
     my $old = fail_over($break);
     check($event, map { @$_ } @groups);
     is(PgHaCluster::read_file($cluster->dir . '/effects'), "1\n" x $round, "$event: the program has run once");
+    end_short_form();
     $cluster->$repair($old);
     wait_for_standbys();
 }

@@ -13,6 +13,7 @@ use PgHaPool qw(enable_tls key_options);
 use PgHaPsql;
 use PgHaRouter;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
@@ -318,6 +319,7 @@ is($cancelled->answer, 'ERROR 57014; ready E', 'a request that waits for a repla
 is($cancelled->query('COMMIT'), 'ERROR 40001; ready I', 'its transaction cannot commit');
 $cluster->wait_whole;
 $cluster->wait_standby_of($old, $primary);
+end_short_form();
 
 # -- the read port
 my ($reader, $standby);

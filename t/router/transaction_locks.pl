@@ -11,6 +11,7 @@ use PgHaCluster;
 use PgHaCtl;
 use PgHaRouter;
 use PgHaSafety;
+use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(extended message parse run_prepared simple sync);
 use Test::More;
 
@@ -364,6 +365,7 @@ for my $ping (simple(''), extended('-- ping') . sync, sync) {
 }
 is($bystander->query('COMMIT'), 'ERROR 40001; ready I', 'any other transaction fails at its next use');
 $cluster->end;
+end_short_form();
 
 SKIP: {
     my $planted = $ENV{PG_HA_PLANTED_BINDIR} // '';

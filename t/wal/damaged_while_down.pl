@@ -12,6 +12,7 @@ use PgHaManual;
 use PgHaNegative;
 use PgHaSafety;
 use PgHaScenes;
+use PgHaShortForm qw(end_short_form);
 use PgHaWal qw(commit_rows flip_byte own_reason rows_on segment_at wait_flushed);
 use Test::More;
 
@@ -59,6 +60,7 @@ subtest 'the only standby with a commit loses it, and the primary is down' => su
     safety(is(rows_on($cluster, $cluster->wait_whole(120)), 20, 'the old primary brings every row back'));
     $cluster->poll_rows('rome', 'SELECT count(*) FROM acked', 20, 'and rome has them again');
 };
+end_short_form();
 
 subtest 'the primary crashes, and its WAL is damaged' => sub {
     my $old = $cluster->wait_whole;
