@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaShortForm qw(end_short_form);
 use PgHaSqlJoin;
 use Test::More;
 
@@ -40,6 +41,16 @@ sub is_refused {
     like(psql('paris', 'postgres', $statement), qr/ERROR: .*$reason/s, $what);
     return is_old_server($cluster, 'paris', '... with nothing changed');
 }
+
+# ---- data that arrives after the check ----
+like(psql('paris', 'postgres', "$join; CREATE TABLE late AS SELECT 1"), qr/restarts to join/, 'the check passes');
+$cluster->wait_log('paris', qr/given_up: the server has user data now/, 'the stopped server is checked again');
+is_old_server($cluster, 'paris', '... and starts as before');
+is($cluster->sql('paris', 'TABLE late'), 1, '... with its data');
+$cluster->until_true(20, 'ha_status() reports the failure',
+    sub { psql('paris', 'postgres', 'SELECT ha_status()') =~ /NOTICE: .*ha_join\(\) has failed.*user data/ });
+$cluster->sql('paris', 'DROP TABLE late');
+end_short_form();
 
 # ---- refusals ----
 $cluster->sql('paris', 'CREATE ROLE operator; GRANT EXECUTE ON FUNCTION ha_join TO operator');
@@ -85,15 +96,7 @@ $cluster->stop('paris');
 $cluster->start('paris');
 is_old_server($cluster, 'paris', 'a rollback withdraws the request');
 
-# ---- data that arrives after the check ----
-like(psql('paris', 'postgres', "$join; CREATE TABLE late AS SELECT 1"), qr/restarts to join/, 'the check passes');
-$cluster->wait_log('paris', qr/given_up: the server has user data now/, 'the stopped server is checked again');
-is_old_server($cluster, 'paris', '... and starts as before');
-is($cluster->sql('paris', 'TABLE late'), 1, '... with its data');
-$cluster->until_true(20, 'ha_status() reports the failure',
-    sub { psql('paris', 'postgres', 'SELECT ha_status()') =~ /NOTICE: .*ha_join\(\) has failed.*user data/ });
-$cluster->sql('paris', 'DROP TABLE late');
-
+# ---- a file that is edited during the copy ----
 my $checkpointer = $cluster->sql('london', "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'");
 
 # Calls ha_join(), and runs the code while the copy waits for the primary.
