@@ -377,6 +377,12 @@ configure() {
         -DCMAKE_COMPILE_WARNING_AS_ERROR="$(warnings_are_errors && echo ON || echo OFF)"
 }
 
+# The compilers take less CPU time with these.
+with_huge_pages() { GLIBC_TUNABLES=glibc.malloc.hugetlb=1 "$@"; }
+
+# compile DIRECTORY TARGET...
+compile() { with_huge_pages cmake --build "$1" -j "$(jobs_for_build)" --target "${@:2}"; }
+
 # For backups to S3 and to a repository host.  Debian has no SeaweedFS, and its sshd would start as a service.
 take_backup_servers() {
     local prefix=$dir/backup-servers # the servers' user may be unable to read this clone
@@ -398,7 +404,7 @@ make_module() {
         compiler=$(sed -nE "s/^${variable%=*} = *([^ ]+).*/\1/p" "$(dirname "$("$pg_bindir/pg_config" --pgxs)")/../Makefile.global")
         command -v "$compiler" >/dev/null || compilers+=("$variable")
     done
-    make -C "$root" BUILD="$build" PG_CONFIG="$pg_bindir/pg_config" -j "$(jobs_for_build)" "${compilers[@]}" "$@"
+    with_huge_pages make -C "$root" BUILD="$build" PG_CONFIG="$pg_bindir/pg_config" -j "$(jobs_for_build)" "${compilers[@]}" "$@"
 }
 
 # build_targets TARGET...: CMake targets, then the Makefile's $make_target.  Parallel runs in one tree take turns.
@@ -407,7 +413,7 @@ build_targets() {
     mkdir -p "$build"
     {
         flock 8 && run_logged cmake configure "$build" &&
-            run_logged build cmake --build "$build" -j "$(jobs_for_build)" --target "$@" &&
+            run_logged build compile "$build" "$@" &&
             run_logged module make_module "$make_target"
     } 8>"$build/build.lock"
 }
