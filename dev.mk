@@ -69,7 +69,8 @@ PLANTED_FILES := $(shell grep -l planted $(SERVER))
 PLANTED_OBJS = $(foreach unit,$(ROOMS) $(ALONE),$(if $(filter src/server/$(unit)/% src/server/$(unit).cpp,$(PLANTED_FILES)),$(BUILD)/planted/$(unit).o))
 PLANTED_ALL = $(PLANTED_OBJS) $(filter-out $(PLANTED_OBJS:$(BUILD)/planted/%=$(BUILD)/server/%),$(OBJS))
 PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_planted.a $(BUILD)/libpg_ha_os.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
-PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 # compiles faster
+# -Og compiles faster, but GCC then warns of a variable in PG_TRY() that no longjmp changes.
+PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 -Wno-clobbered
 
 .PHONY: planted-module
 planted-module: programs pg_ha.so ## build/planted/pg_ha.so, the module of the negative controls

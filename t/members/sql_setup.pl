@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The README's settings and SQL, as printed, make a cluster of three Debian hosts. It survives the loss of its primary,
-# which is rewound. After the first restart, only psql runs.
+# which is rewound. After the first restart, the user runs only psql, and the servers run pg_hactl prepare.
 use strict;
 use warnings;
 use FindBin;

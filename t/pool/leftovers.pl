@@ -12,6 +12,9 @@ use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(message simple startup_packet);
 use Test::More;
 
+# The servers' user, whom the test becomes next, may be unable to read this clone.
+my @kinds = PgHaCluster::read_file("$FindBin::Bin/../../src/server/routed/session_state.cpp") =~ /^ {4}\{"(.+?)",/mg;
+
 sub start_server {
     my $cluster = PgHaCluster->new(nodes => ['london'], settings => "pg_ha.lease_duration = '10s'\n", @_);
     $cluster->start_first;
@@ -74,7 +77,6 @@ my %resets = (
     'a custom setting' => [ 'SET app.tenant = 1', 'SHOW app.tenant', '' ],
     'a sequence value' => [ q{SELECT nextval('s')}, 'SELECT lastval()', 'ERROR 55000' ],
     'a plan' => [ 'SELECT fixed()', 'SELECT fixed() = now()', 't' ]);
-my @kinds = PgHaCluster::read_file("$FindBin::Bin/../../src/server/routed/session_state.cpp") =~ /^ {4}\{"(.+?)",/mg;
 is_deeply([ sort keys %leftovers, keys %resets ], [ sort @kinds ], "each row of the server's table has a case");
 for my $kind (grep { $resets{$_} } @kinds) {
     my ($statement, $query, $expected) = @{ $resets{$kind} };

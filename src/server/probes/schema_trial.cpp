@@ -21,11 +21,14 @@ extern "C" {
 #include "storage/pg_shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/pg_locale.h"
 #include "utils/wait_event.h"
+
+// Its header, utils/pg_locale.h, includes those of ICU, which postgresql-server-dev does not install.
+extern char *get_collation_actual_version(char collprovider, const char *collcollate);
 }
 
 #include <atomic>
+#include <clocale>
 #include <csignal>
 #include <dlfcn.h>
 #include <sys/mman.h>
