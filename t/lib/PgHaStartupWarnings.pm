@@ -50,7 +50,7 @@ sub warnings_in {
 sub unexpected_in {
     my (@logs) = @_;
     my @found;
-    for my $log (grep { -f } uniq @logs) {
+    for my $log (grep { defined && -f } uniq @logs) {
         for my $text (uniq warnings_in($log)) {
             push @found, "the startup process has warned in $log: $text" if !any { $text =~ $_ } @expected;
         }

@@ -209,7 +209,9 @@ void NodeWorker::finish_bootstrap() {
         return stay_passive(error.what());
     }
     pg_atomic_write_u32(&shared->armed, 1);
-    answer_request(std::exchange(bootstrap_, 0), Said::begun, "", "");
+    const auto request = std::exchange(bootstrap_, 0);
+    write_status(); // the session's next statement must find a member
+    answer_request(request, Said::begun, "", "");
 }
 
 } // namespace pg_ha
