@@ -183,8 +183,9 @@ Instant Node::Impl::defers_until() const {
     Instant until = long_ago;
     if (rival && opens_much_sooner(fitness_of(rival->id), health.own))
         until = primary_lost_at() + (health.own.promotion_time - fitness_of(rival->id).promotion_time);
+    // Long enough for the rival's second ballot, as the voters' hold-offs may outlast its first.
     if (awaits_rival_with_fewer_defects())
-        until = std::max({until, primary_lost_at() + lease(), election.receiver_wins_until});
+        until = std::max({until, primary_lost_at() + lease() + 2 * vote_wait(), election.receiver_wins_until});
     return std::min(until, primary_lost_at() + longest);
 }
 

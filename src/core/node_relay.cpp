@@ -68,7 +68,8 @@ bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
 void Node::Impl::request_wal(Position from) {
     campaign.relay->next = from;
     campaign.relay->requested = true;
-    campaign.relay->deadline = now + 2 * vote_wait();
+    // The first request may come too early. It has to be repeated within the lease for which the donor then waits.
+    campaign.relay->deadline = now + (receives_relay() ? 2 * vote_wait() : std::min(2 * vote_wait(), lease() / 2));
     trace("asks " + name_of(campaign.relay->donor) + " for WAL from " + to_string(from));
     send(campaign.relay->donor, WalRequest{from});
 }

@@ -197,6 +197,9 @@ constexpr Regression regressions[] = {
     {"RecordInsertedBeforeItIsFlushed", 6329250},         // Postgres::insert
     {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
     {"OldCopyOfPrimaryLowersNoWatermark", 4894},          // Postgres::accept
+    {"RelayRequestedBeforeTheDonorLostThePrimary", 5607}, // Node::Impl::request_wal
+    {"FirstBallotOfFlawlessStandbyIsEarly", 12033},       // Node::Impl::defers_until
+    {"FirstBallotOfFlawlessStandbyIsEarlyToo", 13562},    // likewise
     {"PriorityRaisedWithoutAPrimary", 6411273},           // Node::Impl::stands_in
     {"SecondForcedPromotionFails", 6600993},              // reason_to_keep
     {"StandbyRestoredWhileThePrimarySaves", 7002761},     // note_unprocessed
