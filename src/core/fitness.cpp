@@ -2,6 +2,7 @@
 #include "fitness.hpp"
 
 #include "planted.hpp"
+#include "short_text.hpp"
 
 #include <algorithm>
 #include <array>
@@ -117,7 +118,7 @@ Fitness assess(const FitnessEvidence &evidence) {
         if (found == findings.end())
             continue;
         if (fitness.defects == 0)
-            fitness.detail = found->detail.substr(0, fitness_detail_max);
+            fitness.detail = shortened(found->detail, fitness_detail_max);
         fitness.defects |= bit_of(rule.defect);
         fitness.can_serve = fitness.can_serve && rule.can_serve;
         fitness.candidacy = std::max(fitness.candidacy, rule.candidacy);

@@ -68,8 +68,8 @@ Outputs Node::start(Instant now) {
                     n.contact.unasked.insert(member.id);
         if (n.local.evidence.forced != Timeline::none)
             n.contact.unheard = n.contact.unasked;
-        n.become(Role::primary, n.contact.unasked.empty() ? "resumes its term"
-                                                          : "resumes its term when the other members have answered, or after one lease");
+        n.become(Role::primary, n.contact.unasked.empty() ? "resumes its term" : Impl::waits_to_resume);
+        n.reason = "has resumed its term"; // reason_now() reports the wait for as long as it lasts
         n.office->opened_at = n.local.position.lsn;
         n.apply_sync();
         n.heartbeat_round();

@@ -350,6 +350,7 @@ struct Node::Impl : Decisions {
     void consider_promise();
     void promise_changed(Duration before);
     void notice_silence(const Message &message);
+    static constexpr const char *waits_to_resume = "resumes its term when the other members have answered, or after one lease";
     bool asked_everybody() const { return contact.unasked.empty() || now >= started + lease(); }
     void consider_contact();
     void update_record();

@@ -309,6 +309,8 @@ std::string Node::Impl::reason_now(Instant at) const {
         return rejoining_fitness().detail;
     if (role == Role::primary && office->fenced_noted)
         return reason + way_on_alone(at, "restart this server, wait for one lease, then ");
+    if (role == Role::primary && !asked_everybody())
+        return waits_to_resume;
     if (role == Role::standby && local.opening)
         return "PostgreSQL is still being promoted for an earlier term: this node starts no election until that ends";
     if (role == Role::standby && primary != NodeId::none && (promised.over || at >= promised.until))

@@ -6,6 +6,7 @@
 
 #include "core/planted.hpp"
 #include "core/settings.hpp"
+#include "core/short_text.hpp"
 
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/wire_format_lite.h>
@@ -49,16 +50,6 @@ bool get_unknown(const google::protobuf::MessageLite &in, int last_known, std::s
             out.append(bytes, static_cast<std::size_t>(begin), static_cast<std::size_t>(stream.CurrentPosition() - begin));
     }
     return out.size() <= unknown_bytes_max;
-}
-
-// At most reason_bytes_max bytes, not ending inside a UTF-8 character.
-std::string_view shortened(const std::string &reason) {
-    if (reason.size() <= reason_bytes_max)
-        return reason;
-    std::size_t end = reason_bytes_max;
-    while (end > 0 && (static_cast<unsigned char>(reason[end]) & 0xC0) == 0x80)
-        --end;
-    return std::string_view(reason).substr(0, end);
 }
 
 } // namespace
@@ -294,8 +285,7 @@ void put(wire::MemberReport &out, const MemberReport &in) {
     out.set_lost_lsn(raw(in.local.lost.lsn));
     out.set_acknowledged_timeline(raw(in.local.evidence.acknowledged.timeline));
     out.set_acknowledged_lsn(raw(in.local.evidence.acknowledged.lsn));
-    const std::string_view reason = shortened(in.reason);
-    out.set_reason(reason.data(), reason.size());
+    out.set_reason(shortened(in.reason, reason_bytes_max));
     if (in.parameters != RecoveryParameters{})
         for (const std::uint32_t parameter : in.parameters)
             out.add_parameters(parameter);

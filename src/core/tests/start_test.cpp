@@ -71,6 +71,18 @@ TEST_F(Alone, ResumesItsTerm) {
     EXPECT_EQ(node.durable(), disk);
 }
 
+TEST_F(Alone, ReportsItsWaitForTheOtherMembersOnlyWhileItLasts) {
+    disk.configuration.members.push_back({NodeId{2}, "n2", MemberKind::data, false, {"h", 3}, {"h", 4}, 100});
+    Node node = make();
+    node.start(now);
+    EXPECT_EQ(node.status(now).reason, "resumes its term when the other members have answered, or after one lease");
+    for (const Instant end = now + 2 * settings.lease_duration; now < end; now += milliseconds(100)) {
+        node.step(Sampled{local, {}}, now);
+        node.step(Tick{}, now);
+    }
+    EXPECT_EQ(node.status(now).reason, "has resumed its term");
+}
+
 // An operator has forced another server.  This one was killed, or cut off, before it had that one's record.
 TEST_F(Alone, DoesNotLeadOnceItHasHeardOfALaterTerm) {
     disk.term = Term{64};

@@ -414,11 +414,11 @@ TEST(Codec, LongReasonIsCutBetweenCharacters) {
     Message message;
     message.from = static_cast<NodeId>(1);
     Heartbeat heartbeat;
-    heartbeat.self.reason = std::string(199, 'a') + "\xC3\xA9" + "tail";
+    heartbeat.self.reason = std::string(195, 'a') + "\xC3\xA9" + "tail";
     message.body = heartbeat;
     const std::optional<Message> back = decode_message(encode(message));
     ASSERT_TRUE(back.has_value());
-    EXPECT_EQ(std::string(199, 'a'), std::get<Heartbeat>(back->body).self.reason);
+    EXPECT_EQ(std::string(195, 'a') + " ...", std::get<Heartbeat>(back->body).self.reason);
 }
 
 // ---- what a member tells of its surroundings ------------------------------------------------------------------------

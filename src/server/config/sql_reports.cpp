@@ -3,6 +3,7 @@
 // What SQL shows of the cluster's configuration: the history, each member's values, and the row of ha_health. Also
 // ha_config_peer(), by which members ask each other.
 #include "config.hpp"
+#include "core/short_text.hpp"
 #include "member_files.hpp"
 #include "peers.hpp"
 #include "shared/compat.hpp"
@@ -218,7 +219,7 @@ bool read_drift(HealthRow *row) {
             if (std::string drift = is_alive(member) ? drift_of(member, own, newest) : ""; !drift.empty())
                 problems.push_back(std::move(drift));
         *row = {"config_drift", static_cast<double>(problems.size()), "", ""};
-        strlcpy(row->problem, joined(problems).c_str(), sizeof(row->problem));
+        strlcpy(row->problem, shortened(joined(problems), sizeof(row->problem) - 1).c_str(), sizeof(row->problem));
         if (!problems.empty())
             strlcpy(row->hint,
                     "See ha_config_members. Remove an override with ALTER SYSTEM RESET, correct a value "

@@ -4,6 +4,7 @@
 // left open.  Ages are as of the copy; readers add the snapshot's own age.
 #include "snapshot.hpp"
 
+#include "core/short_text.hpp"
 #include "driver/outside.hpp"
 
 #include <algorithm>
@@ -12,7 +13,7 @@ namespace pg_ha {
 
 namespace {
 
-template <std::size_t size> void put(char (&to)[size], const std::string &from) { strlcpy(to, from.c_str(), size); }
+template <std::size_t size> void put(char (&to)[size], const std::string &from) { strlcpy(to, shortened(from, size - 1).c_str(), size); }
 
 std::int64_t milliseconds_of(Duration age) {
     if (age < Duration::zero())

@@ -2,6 +2,7 @@
 #include "schema_trial.hpp"
 
 #include "core/fitness.hpp"
+#include "core/short_text.hpp"
 #include "requirements.hpp"
 #include "shared/child.hpp"
 #include "shared/compat.hpp"
@@ -183,7 +184,8 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
     if (!lacks_resources && report.failure_count < report.failures.size()) {
         SchemaFailure &failure = report.failures[report.failure_count++];
         failure = {{key_of(line), tried.outcome}, {static_cast<std::uint8_t>(tried.defect), ""}};
-        strlcpy(failure.finding.detail, tried.detail.c_str(), sizeof(failure.finding.detail));
+        strlcpy(failure.finding.detail, shortened(tried.detail, fitness_detail_max).c_str(),
+                sizeof(failure.finding.detail));
     }
     while (progress.next < lines.size() && lines[progress.next].starts_with(line + '\t'))
         progress.next++;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "report.hpp"
 
+#include "core/short_text.hpp"
 #include "net/addresses.hpp"
 
 #include "config/server.hpp"
@@ -74,7 +75,7 @@ bool Round::add(Defect defect, const std::string &detail, const std::string &exp
         return is_confirmed;
     ReadinessFinding &finding = report.findings.at(report.count++);
     finding.defect = static_cast<std::uint8_t>(defect);
-    strlcpy(finding.detail, detail.c_str(), sizeof(finding.detail));
+    strlcpy(finding.detail, shortened(detail, fitness_detail_max).c_str(), sizeof(finding.detail));
     if (!explanation.empty() && std::ranges::count(previous_.findings, finding.defect, &ReadinessFinding::defect) == 0)
         config::emit(LOG, "pg_ha: this server " + detail, explanation);
     return true;
