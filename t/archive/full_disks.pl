@@ -15,7 +15,9 @@ use Test::More;
 plan(skip_all => 'needs root, to mount small file systems') unless PgHaMounts::possible();
 my %disk = map { $_ => "$ENV{PG_HA_TMP}/disk-$_" } qw(london paris rome);
 PgHaMounts::small_file_system($_, '80m') for values %disk;
-my $cluster = PgHaCluster->new(settings => "wal_keep_size = 0\nmin_wal_size = 2MB\nmax_wal_size = 4MB\n");
+# If both standbys are full first, the primary must not commit alone: they could then elect no successor.
+my $cluster = PgHaCluster->new(
+    settings => "wal_keep_size = 0\nmin_wal_size = 2MB\nmax_wal_size = 4MB\npg_ha.min_sync_standbys = 1\n");
 my $archive = PgHaArchive->new($cluster);
 $cluster->{settings} .= $archive->settings;
 
