@@ -4,7 +4,6 @@
 #include "failure.hpp"
 #include "core/address_text.hpp"
 #include "os/process.hpp"
-#include "session_defaults.hpp"
 
 #include <libpq-fe.h>
 
@@ -83,6 +82,12 @@ void print_notice(void *, const PGresult *notice) {
         std::cerr << ::PQresultErrorMessage(notice);
 }
 
+// Drops a default role, unless the session would lose privileges by that.
+constexpr const char *reset_default_role =
+    "SELECT pg_catalog.set_config('role', 'none', false) FROM pg_catalog.pg_roles s, pg_catalog.pg_roles c"
+    " WHERE s.rolname = SESSION_USER AND c.rolname = CURRENT_USER AND s.oid <> c.oid"
+    " AND (s.rolsuper OR NOT c.rolsuper AND pg_catalog.pg_has_role(s.oid, c.oid, 'USAGE'))";
+
 constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg_hactl status\" on another member may show why.";
 
 } // namespace
@@ -139,7 +144,7 @@ Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeo
         if (kind == Kind::brief)
             answer_timeout_ = std::chrono::seconds(connect_timeout_of(connection_.get()));
         try {
-            override_defaults();
+            override_defaults(SessionUse::query);
         } catch (const Failure &) {
             if (::PQstatus(connection_.get()) == CONNECTION_OK || attempts_left == 0)
                 throw;
@@ -149,8 +154,10 @@ Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeo
     }
 }
 
-void Session::override_defaults() {
-    const std::string commands = session_defaults(version(), reported("server_encoding"));
+void Session::override_defaults(SessionUse use) {
+    // The server cannot convert these two encodings to UTF-8.
+    const bool converts = reported("server_encoding") != "SQL_ASCII" && reported("server_encoding") != "MULE_INTERNAL";
+    const std::string commands = set_commands(use, version()) + "SET client_encoding = " + (converts ? "'UTF8'" : "'SQL_ASCII'");
     // A very short default statement_timeout can cancel even the command that lifts it.
     for (int attempts_left = 10; attempts_left > 0; attempts_left--) {
         Result last(nullptr, ::PQclear);

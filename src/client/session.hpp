@@ -5,6 +5,7 @@
 #pragma once
 
 #include "conninfo.hpp"
+#include "driver/session_settings.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -74,6 +75,8 @@ public:
     // The hint of a Failure for missing privileges, unless the server gives one.
     void set_permission_hint(std::string hint) { permission_hint_ = std::move(hint); }
 
+    void override_defaults(SessionUse use); // the constructor has done so for queries; throws Failure
+
     // Sends a query and ignores its result.  Does nothing while the previous one is still running.
     void send_if_idle(const std::string &query);
     // Zero: none.  A query with a timeout also ends, with os::Stopped, when the process is asked to stop.
@@ -97,7 +100,6 @@ public:
     bool only_observes();          // pg_ha.mode = observe
 
 private:
-    void override_defaults();
     std::string reported(const char *setting) const; // to the client by the server; empty if it is not
 
     void connect();            // throws Failure

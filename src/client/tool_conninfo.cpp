@@ -5,7 +5,6 @@
 
 #include <libpq-fe.h>
 
-#include <cstdlib>
 #include <memory>
 #include <string_view>
 
@@ -17,21 +16,22 @@ std::string with_keepalives(const std::string &conninfo) {
     return "keepalives_idle=15 keepalives_interval=5 keepalives_count=6 tcp_user_timeout=60000 " + conninfo;
 }
 
-std::string for_command_line(const std::string &conninfo) {
+os::Command for_command_line(const std::string &program_option, const std::string &conninfo) {
     const std::unique_ptr<PQconninfoOption, void (*)(PQconninfoOption *)> options(
         ::PQconninfoParse(with_keepalives(conninfo).c_str(), nullptr), ::PQconninfoFree);
     std::string text;
+    os::Environment environment;
     for (const PQconninfoOption *option = options.get(); option && option->keyword; option++) {
         if (!option->val)
             continue;
         if (std::string_view(option->keyword) == "password")
-            ::setenv("PGPASSWORD", option->val, 1);
+            environment["PGPASSWORD"] = option->val;
         else if (std::string_view(option->keyword) == "hostaddr" && option->val[0] == '\0')
-            ::unsetenv("PGHOSTADDR"); // the programs ignore an empty value, so it would not override the variable
+            environment["PGHOSTADDR"].reset(); // the programs ignore an empty value, so it would not override the variable
         else
             text += (text.empty() ? "" : " ") + std::string(option->keyword) + "=" + quote_conninfo(option->val);
     }
-    return text; // empty: the string is none, and the program says that it cannot connect
+    return {{program_option, text}, environment}; // empty: the string is none, and the program says that it cannot connect
 }
 
 } // namespace client

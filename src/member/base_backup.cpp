@@ -22,14 +22,15 @@ std::string escaped_for_mapping(const std::string &path) {
 
 // pg_basebackup would flush each file by itself, which takes minutes on a slow disk.
 os::Ran take_base_backup(const BaseBackup &backup, os::Echo echo, const os::Hear &hear) {
-    std::vector<std::string> command = {backup.program_directory + "/pg_basebackup", "-D", backup.directory};
-    command.insert(command.end(), {"-c", "fast", "-X", "stream", "--no-manifest", "--progress", "--no-password",
-                                   "--no-sync", "-d", backup.conninfo});
+    os::Command command = {{backup.program_directory + "/pg_basebackup", "-D", backup.directory},
+                           backup.source.environment};
+    command.add({"-c", "fast", "-X", "stream", "--no-manifest", "--progress", "--no-password", "--no-sync"});
+    command.add(backup.source.words);
     if (!backup.wal_directory.empty())
-        command.push_back("--waldir=" + backup.wal_directory);
+        command.add({"--waldir=" + backup.wal_directory});
     for (const auto &[location, place] : backup.tablespaces)
-        command.push_back("--tablespace-mapping=" + escaped_for_mapping(location) + "=" + escaped_for_mapping(place));
-    command.insert(command.end(), backup.options.begin(), backup.options.end());
+        command.add({"--tablespace-mapping=" + escaped_for_mapping(location) + "=" + escaped_for_mapping(place)});
+    command.add(backup.options);
     os::Ran ran = os::run(command, echo, hear, os::Family::group);
     if (ran.status == 0 && backup.is_flushed) {
         const std::vector<std::string> directories = directories_of(backup.directory);

@@ -14,7 +14,7 @@ inline namespace member_files {
 
 struct BaseBackup {
     std::string program_directory;
-    std::string conninfo; // without a password, which any user could read in the command line
+    os::Command source = {}; // the options and variables that name the source and log in to it
     std::string directory = {};
     std::string wal_directory = {}; // empty: inside the copy
 

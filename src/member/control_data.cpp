@@ -24,7 +24,7 @@ std::string field(const std::string &output, const std::string &name) {
 } // namespace
 
 ControlData read_control_data(const std::string &program_directory, const std::string &data_directory) {
-    const os::Ran ran = os::run({program_directory + "/pg_controldata", "-D", data_directory}, os::Echo::off);
+    const os::Ran ran = os::query({program_directory + "/pg_controldata", "-D", data_directory});
     if (ran.status != 0)
         throw std::runtime_error("pg_controldata failed: " + os::last_lines(ran.output));
     ControlData data;

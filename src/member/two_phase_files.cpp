@@ -10,9 +10,8 @@ inline namespace member_files {
 
 namespace {
 
-std::string output_in_english(std::vector<std::string> command) {
-    command.insert(command.begin(), {"/usr/bin/env", "LC_ALL=C"});
-    const os::Ran ran = os::run(command, os::Echo::off);
+std::string output_in_english(const std::vector<std::string> &command) {
+    const os::Ran ran = os::query({command, {{"LC_ALL", "C"}}});
     return ran.status == 0 ? ran.output : "";
 }
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "process.hpp"
 
+#include "descriptor.hpp"
 #include "interruption.hpp"
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
@@ -12,6 +14,7 @@
 #include <fcntl.h>
 #include <mutex>
 #include <poll.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <system_error>
@@ -30,21 +33,17 @@ bool must_stop() { return stop_asked || !Interruption::reason().empty(); }
 
 [[noreturn]] void fail(const char *what) { throw std::system_error(errno, std::generic_category(), what); }
 
-[[noreturn]] void become(const std::vector<std::string> &command, int given_input, int output) {
+[[noreturn]] void become(const Command &command, int given_input, int output) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     const int input = given_input >= 0 ? given_input : ::open("/dev/null", O_RDONLY);
-    if (input < 0 || ::dup2(input, 0) < 0 || ::dup2(output, 1) < 0 || ::dup2(output, 2) < 0)
+    if (input < 0 || ::dup2(input, 0) < 0 || ::dup2(output, 1) < 0 || ::dup2(command.errors >= 0 ? command.errors : output, 2) < 0)
         ::_exit(126);
-    std::vector<char *> arguments;
-    for (const std::string &argument : command)
-        arguments.push_back(const_cast<char *>(argument.c_str()));
-    arguments.push_back(nullptr);
-    ::execv(arguments[0], arguments.data());
+    replace_process(command);
     ::_exit(127);
 }
 
 // A process between us and the program, which leads their group and outlives neither of the two.
-[[noreturn]] void keep_group(const std::vector<std::string> &command, int input, int output, pid_t parent) {
+[[noreturn]] void keep_group(const Command &command, int input, int output, pid_t parent) {
     if (::setpgid(0, 0) != 0)
         ::_exit(126); // from here on kill(0, ...) means this group only
     std::signal(SIGTERM, [](int) { ::kill(0, SIGKILL); });
@@ -192,7 +191,21 @@ void say(const std::string &line) {
     write_out(text);
 }
 
-Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Family family,
+// PostgreSQL's programs return to their working directory by its path, and complain if they cannot.
+void replace_process(const Command &command) {
+    for (const auto &[name, value] : command.environment)
+        (void)(value ? ::setenv(name.c_str(), value->c_str(), 1) : ::unsetenv(name.c_str()));
+    char own[PATH_MAX];
+    const char *usable = ::getcwd(own, sizeof own) != nullptr && ::access(own, X_OK) == 0 ? own : "/";
+    std::vector<char *> arguments;
+    for (const std::string &argument : command.words)
+        arguments.push_back(const_cast<char *>(argument.c_str()));
+    arguments.push_back(nullptr);
+    if (::chdir(command.directory.empty() ? usable : command.directory.c_str()) == 0)
+        ::execv(arguments[0], arguments.data());
+}
+
+Ran run(const Command &command, Echo echo, const Hear &hear, Family family,
         std::chrono::seconds limit, int input) {
     leave_if_stopped();
     static std::mutex forking; // another thread's keep_group() would hold this pipe open
@@ -227,6 +240,17 @@ Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Fa
         ran.status = 0;
     if (end == End::late)
         ran.output += "it did not end within " + std::to_string(limit.count()) + " s\n";
+    return ran;
+}
+
+Ran query(Command command) {
+    const Fd errors(::memfd_create("errors", MFD_CLOEXEC));
+    if (errors.get() < 0)
+        fail("could not create a file in memory");
+    command.errors = errors.get();
+    Ran ran = run(command, Echo::off);
+    if (ran.status != 0)
+        ran.output += read_up_to(errors.get(), 65536, command.words.front());
     return ran;
 }
 

@@ -6,6 +6,8 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -21,6 +23,21 @@ void forget_stop();      // lets a cleanup run programs, until the next signal
 void wait_a_second();    // throws Stopped
 
 void say(const std::string &line); // to the server's log
+
+// Changes to this process's environment. A variable without a value is removed.
+using Environment = std::map<std::string, std::optional<std::string>>;
+
+struct Command {
+    Command(std::vector<std::string> all, Environment changes = {}) : words(std::move(all)), environment(std::move(changes)) {}
+    Command(std::initializer_list<std::string> all) : words(all) {}
+    void add(const std::vector<std::string> &more) { words.insert(words.end(), more.begin(), more.end()); }
+
+    std::vector<std::string> words; // the first is the program's path
+    Environment environment;
+    std::string directory; // empty: this process's, or "/" if the program could not return there
+    int errors = -1;       // a descriptor for standard error; -1: it is a part of the output
+};
+void replace_process(const Command &command); // returns only if that has failed
 
 struct Ran {
     int status = 0; // 0: success
@@ -40,8 +57,10 @@ enum class Family { single,
                     group };
 // Standard input is empty, or the descriptor `input`; what it says goes to the server's log as well.  After `limit` it is ended, which is a
 // failure.
-Ran run(const std::vector<std::string> &command, Echo echo = Echo::on, const Hear &hear = {},
+Ran run(const Command &command, Echo echo = Echo::on, const Hear &hear = {},
         Family family = Family::single, std::chrono::seconds limit = std::chrono::hours(24 * 365), int input = -1);
+// For a program that prints a value. Its standard error follows that output only if it has failed.
+Ran query(Command command);
 std::string last_lines(const std::string &output); // for messages
 
 } // namespace pg_ha::os

@@ -82,7 +82,7 @@ struct Plan {
 
 // The WAL always goes to the copy's part, because pg_combinebackup leaves a link out.
 void take_backup(const RejoinJournal &journal, const Plan &plan, const ServerData &target, const std::vector<std::string> &options = {}) {
-    BaseBackup backup = {journal.program_directory, for_command_line(plan.source.conninfo)};
+    BaseBackup backup = {journal.program_directory, for_command_line("-d", plan.source.conninfo)};
     backup.options = options;
     backup.options.push_back("--label=" + clone_label(plan.source.name));
     target.stage(backup, plan.tablespaces);

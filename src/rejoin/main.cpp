@@ -2,6 +2,7 @@
 //
 // pg_ha_rejoin: carries out the rejoin that the journal in the state directory tells of.  The server runs
 // it before it opens its data directory; a person may, while the server is down.
+#include "driver/session_settings.hpp"
 #include "os/process.hpp"
 #include "rewind.hpp"
 #include "member/running.hpp"
@@ -58,7 +59,7 @@ int main(int argc, char **argv) {
         return 2;
     }
     ::setenv("LC_ALL", "C", 1); // what pg_rewind and pg_controldata say is read here
-    ::setenv("PGOPTIONS", pg_ha::rejoin::pg_rewind_options, 1);
+    ::setenv("PGOPTIONS", startup_options(SessionUse::rewind).c_str(), 1);
     ::umask(077);
     os::listen_for_stop();
     return go(argv[2]);

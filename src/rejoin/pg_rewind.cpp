@@ -4,6 +4,7 @@
 #include "archive.hpp"
 #include "client/conninfo.hpp"
 #include "client/tool_conninfo.hpp"
+#include "driver/session_settings.hpp"
 #include "member/replacement.hpp"
 #include "member/server_data.hpp"
 #include "os/files.hpp"
@@ -41,25 +42,22 @@ void refuse_foreign_files(const std::string &data) {
     }
 }
 
-std::vector<std::string> pg_rewind_command(const RejoinJournal &journal) {
+os::Command pg_rewind_command(const RejoinJournal &journal) {
     Conninfo source(journal.conninfo + " dbname=postgres application_name=" + rejoin_application_name);
     if (!journal.own_segments.empty()) {
-        source.set_default("options", pg_rewind_options); // libpq would ignore PGOPTIONS
+        source.set_default("options", startup_options(SessionUse::rewind)); // libpq would ignore PGOPTIONS
         source.set("options", source.get("options") + " -c " + own_segments_setting + "=" + journal.own_segments);
     }
-    return {journal.program_directory + "/pg_rewind",
-            "-D",
-            hidden_directory(journal.data_directory),
-            "--no-ensure-shutdown",
-            "--no-sync", // it would flush each file by itself
-            "--progress",
-            "--source-server",
-            for_command_line(source.text())};
+    os::Command command = for_command_line("--source-server", source.text());
+    // It would flush each file by itself.
+    command.add({"-D", hidden_directory(journal.data_directory), "--no-ensure-shutdown", "--no-sync", "--progress"});
+    command.words.insert(command.words.begin(), journal.program_directory + "/pg_rewind");
+    return command;
 }
 
 os::Ran dry_run_pg_rewind(const RejoinJournal &journal, std::uint64_t segment_bytes) {
-    std::vector<std::string> command = pg_rewind_command(journal);
-    command.emplace_back("--dry-run");
+    os::Command command = pg_rewind_command(journal);
+    command.add({"--dry-run"});
     for (;;) {
         // It would fetch everything once for nothing, and has printed all that can be known before.
         os::Ran ran = os::run(command, os::Echo::off, [](const std::string &line) {

@@ -13,7 +13,7 @@ namespace pg_ha::rejoin {
 void refuse_foreign_files(const std::string &data);
 
 // For the member's directories, which must be hidden. The caller flushes them afterwards.
-std::vector<std::string> pg_rewind_command(const RejoinJournal &journal);
+os::Command pg_rewind_command(const RejoinJournal &journal);
 
 // Ends before the copy. pg_rewind reads WAL from the last common checkpoint on, so segments that this member has
 // removed are restored from the archive.

@@ -7,10 +7,6 @@
 
 namespace pg_ha::rejoin {
 
-// pg_rewind's one big query takes longer to compile than to run.  It lifts the other timeouts itself, but not the one
-// that would end its session while it reads the local WAL.
-inline constexpr const char *pg_rewind_options = "-c jit=off -c idle_session_timeout=0 -c role=none";
-
 enum class Outcome { done,
                      given_up };
 

@@ -74,7 +74,17 @@ $ctl->says(0, qr{clone passed}, 'clone takes the limits and libraries of the clu
 $root->run(20, qw(chmod 660), "$etc/pg_hba.conf");
 refuses(qr{cannot write "$etc".*cluster-wide}s, 'a directory that cannot take the cluster-wide configuration', @join);
 $root->run(20, qw(chown postgres), $etc);
-$ctl->says(0, qr{primary db1.*\bdb2\b}s, 'join works without a local login', @join);
+
+# pg_ctlcluster gives up after a second instead of a minute, and the start takes longer than that.
+PgHaCluster::write_file("$etc/pg_ctl.conf", "pg_ctl_options = '-t 1'\n");
+$cluster->must_run(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=db2 -passout pass:slow),
+    '-keyout', "$etc/slow.key", '-out', "$etc/slow.crt");
+PgHaCluster::append("$etc/postgresql.conf", "ssl = on\nssl_cert_file = '$etc/slow.crt'\nssl_key_file = '$etc/slow.key'\n"
+    . "ssl_passphrase_command = 'sleep 3; echo slow'\nssl_passphrase_command_supports_reload = on\n");
+$ctl->says(0, qr{has finished its recovery.*primary db1.*\bdb2\b}s,
+    'join waits for a slow start, and works without a local login', @join);
+PgHaCluster::append("$etc/postgresql.conf", "ssl_passphrase_command = 'echo slow'\n");
+PgHaCluster::write_file("$etc/pg_ctl.conf", '');
 is(sprintf('%d %o', (stat "$etc/pg_hba.conf")[ 4, 2 ]), '0 100660', 'pg_hba.conf keeps its owner and mode');
 my $two = "host=10.77.0.2 port=5440 user=ha_replicator passfile=/var/lib/postgresql/$major/two.pg_ha/password";
 is(psql($two, 'SHOW pg_ha.tags'), 'scope=orders', 'it listens where ALTER SYSTEM said, and has the cluster name');

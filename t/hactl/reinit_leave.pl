@@ -214,6 +214,12 @@ long_subtest 'the last server leaves' => sub {
     my $objects = q{SELECT (SELECT count(*) FROM pg_extension WHERE extname = 'pg_ha'),}
         . q{ (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'ha\_%')};
     is($cluster->sql($primary, $objects), '1|2', 'control: it has the extension and two roles');
+    my ($hba, $rules) = ($cluster->data($primary) . '/pg_hba.conf', file_of($primary, 'pg_hba.conf'));
+    PgHaCluster::append($hba, "host all all 127.0.0.1/32 scram-sha256\n");
+    $ctl->says(1, qr{would not start again: pg_hba.conf}, "leave $_ refuses a server that would not start again",
+        on($primary, 'leave', $_)) for qw(--dry-run --yes);
+    is($cluster->sql($primary, 'SELECT ha_is_primary()'), 't', 'before it stops that server');
+    PgHaCluster::write_file($hba, $rules);
     PgHaCluster::append($cluster->data($primary) . '/postgresql.conf', "synchronous_standby_names = 'gone'\n");
     my $hang_up = '"$@" >$0 & while kill -0 $! && ! grep -qs ^start $0; do sleep 0.02; done; kill -HUP $!; wait $!';
     $cluster->must_run('sh', '-c', $hang_up, "$dir/last.log", "$cluster->{bindir}/pg_hactl",

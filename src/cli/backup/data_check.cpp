@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "data_check.hpp"
 
-#include "cli/host/programs.hpp"
 #include "cli/output/progress_line.hpp"
 #include "cli/output/table.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 
 #include <cmath>
-#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -34,8 +32,7 @@ std::size_t prepare_for_check(PrivateServer &server) {
 
 // pg_amcheck reads only tables and B-trees. The replay may have replaced the pages that pgBackRest has found damaged.
 void check_page_checksums(const PrivateServer &server) {
-    const os::Ran ran =
-        os::run({program_directory() + "/pg_checksums", "--check", "-D", server.data_directory()}, os::Echo::off);
+    const os::Ran ran = os::run(server.command("pg_checksums", {"--check", server.data_directory()}), os::Echo::off);
     if (ran.status != 0)
         throw Failure("the restored copy has damaged pages:\n" + ran.output.substr(0, report_bytes_max),
                       "Repair them on the member that the backup was taken from. Then make a full backup.");
@@ -56,13 +53,8 @@ void run_amcheck(PrivateServer &server, bool shows_progress) {
             report += line;
         return os::Heard::progress;
     };
-    // Without the user's variables, such as PGHOSTADDR, pg_amcheck cannot reach another server.
-    std::vector<std::string> command = {"/usr/bin/env"};
-    for (char **variable = environ; *variable != nullptr; variable++)
-        if (const std::string_view text = *variable; text.starts_with("PG"))
-            command.insert(command.end(), {"-u", std::string(text.substr(0, text.find('=')))});
-    command.insert(command.end(), {program_directory() + "/pg_amcheck", "--all", "--install-missing",
-                                   "--heapallindexed", "--progress", "--maintenance-db=" + login.text()});
+    const os::Command command = server.command("pg_amcheck", {"--all", "--install-missing", "--heapallindexed",
+                                                              "--progress", "--maintenance-db=" + login.text()});
     const os::Ran ran = os::run(command, os::Echo::off, hear);
     report.erase(report.find_last_not_of('\n') + 1);
     if (ran.status != 0)

@@ -32,37 +32,28 @@ struct BackupNow {
     SecondOption second;
 };
 
-// How pgBackRest finds this server, from here or from the repository host.
-std::vector<std::string> server_arguments(const Repository &repository, Connection &local) {
+// How pgBackRest finds this server, from here or from the repository host. Its session is idle during the copy.
+PgBackRestCall backup_call(const Repository &repository, Connection &local) {
     const Answer server = local.session.ask(
         "SELECT pg_catalog.current_setting('data_directory') AS data, pg_catalog.current_setting('port') AS port,"
         " session_user AS role, postgres_host FROM " +
         local.schema + "ha_members WHERE is_self");
-    std::vector<std::string> arguments = {"--pg1-path=" + server.text(0, "data"),
-                                          "--pg1-port=" + server.text(0, "port"),
-                                          "--pg1-user=" + server.text(0, "role")};
+    PgBackRestCall call = {"backup",
+                           {"--pg1-path=" + server.text(0, "data"), "--pg1-port=" + server.text(0, "port"),
+                            "--pg1-user=" + server.text(0, "role")}};
+    call.environment["PGOPTIONS"] = startup_options(SessionUse::backup, local.session.version());
     if (const std::string host = local.session.conninfo().get("host"); host.starts_with('/'))
-        arguments.push_back("--pg1-socket-path=" + host);
+        call.arguments.push_back("--pg1-socket-path=" + host);
     else
-        ::setenv("PGHOST", host.c_str(), 1);
+        call.environment["PGHOST"] = host;
     if (repository.option("repo1-host").empty())
-        return arguments;
-    arguments.push_back("--pg1-host=" + server.text(0, "postgres_host"));
+        return call;
+    call.arguments.push_back("--pg1-host=" + server.text(0, "postgres_host"));
     if (repository.option("pg1-host-config").empty())
-        arguments.push_back(std::string("--pg1-host-config=") + no_config_file);
+        call.arguments.push_back(std::string("--pg1-host-config=") + no_config_file);
     if (repository.option("pg1-host-user").empty())
-        arguments.push_back("--pg1-host-user=" + system_user_name());
-    return arguments;
-}
-
-// A timeout of the site must not end pgBackRest's session, which is idle during the copy. The default role of the
-// database may lack the privileges for a backup.
-void lift_session_limits(const Session &session) {
-    const char *options = std::getenv("PGOPTIONS");
-    std::string lifted = " -c statement_timeout=0 -c idle_session_timeout=0 -c role=none";
-    if (session.version() >= 170000)
-        lifted += " -c transaction_timeout=0";
-    ::setenv("PGOPTIONS", ((options != nullptr ? options : "") + lifted).c_str(), 1);
+        call.arguments.push_back("--pg1-host-user=" + system_user_name());
+    return call;
 }
 
 // PGOPTIONS does not pass through SSH, and a forced command in authorized_keys rules out a prefix that would set it.
@@ -136,8 +127,8 @@ private:
         constexpr int label_order_error = 106;
         const std::vector<std::string> earlier = list_names(repository_, "backup/" + repository_.stanza());
         Session &session = host_.local().session;
-        PgBackRestCall call{"backup", server_arguments(repository_, host_.local()),
-                            options_.scheduled ? "" : "backing up"};
+        PgBackRestCall call = backup_call(repository_, host_.local());
+        call.progress = options_.scheduled ? "" : "backing up";
         call.arguments.push_back("--type=" + type);
         // In Debian's layout, a backup has no configuration file.
         call.arguments.push_back(std::string("--annotation=") + libraries_annotation + "=" +
@@ -145,8 +136,7 @@ private:
         // The WAL reaches the second repository later than the first, and shares the link with the backup.
         if (repository_.which() == Which::second && repository_.option("archive-timeout").empty())
             call.arguments.emplace_back("--archive-timeout=600");
-        call.time_zone = label_zone(earlier, current_instant() / one_second);
-        lift_session_limits(session);
+        call.environment["TZ"] = label_zone(earlier, current_instant() / one_second);
         start_lsn_ = lsn_value(session.value("SELECT pg_catalog.pg_current_wal_lsn()"));
         try {
             run_in_turn(call);

@@ -17,7 +17,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include <utility>
-#include <utility>
 
 namespace pg_ha::cli {
 
@@ -41,16 +40,6 @@ std::string find_program(const std::string &name) {
     throw Failure(name + " is not installed on this host", "Install it with the system's package manager.");
 }
 
-// They would override the configuration file, here but not in the server.
-void unset_pgbackrest_variables() {
-    std::vector<std::string> names;
-    for (char **variable = environ; *variable != nullptr; variable++)
-        if (const std::string_view text = *variable; text.starts_with("PGBACKREST_"))
-            names.emplace_back(text.substr(0, text.find('=')));
-    for (const std::string &name : names)
-        ::unsetenv(name.c_str());
-}
-
 std::string shell_words(const std::vector<std::string> &words) {
     std::string command;
     for (const std::string &word : words)
@@ -69,7 +58,7 @@ std::vector<std::string> ssh_command(const Repository &repository, const std::st
 }
 
 // The options travel as variables through ssh's standard input, so the repository host stores no passphrase.
-std::vector<std::string> on_repository_host(const Repository &repository, const std::vector<std::string> &words) {
+os::Command on_repository_host(const Repository &repository, const std::vector<std::string> &words) {
     std::string variables;
     for (const auto &[name, value] : repository.options) {
         if (name.starts_with("repo1-host"))
@@ -80,18 +69,17 @@ std::vector<std::string> on_repository_host(const Repository &repository, const 
         variables.append("=").append(value).append("\n");
     }
     variables.pop_back();
-    ::setenv(host_options_variable, variables.c_str(), 1);
     std::vector<std::string> ssh =
         ssh_command(repository, repository.option("repo1-host-port"),
                     repository.option("repo1-host-user") + "@" + repository.option("repo1-host"));
     ssh.push_back(R"(while IFS= read -r line; do export "$line"; done; exec )" + shell_words(words));
-    return {"/bin/sh", "-c", std::string("printenv ") + host_options_variable + " | " + shell_words(ssh)};
+    return {{"/bin/sh", "-c", std::string("printenv ") + host_options_variable + " | " + shell_words(ssh)},
+            {{host_options_variable, variables}}};
 }
 
 std::string run_on_repository_host(const Repository &repository, const std::vector<std::string> &words,
                                    std::chrono::seconds timeout) {
     const os::Ran ran = os::run(on_repository_host(repository, words), os::Echo::off, {}, os::Family::group, timeout);
-    ::unsetenv(host_options_variable);
     if (ran.status != 0)
         throw Failure(pgbackrest_message(ran.output));
     return ran.output;
@@ -121,7 +109,7 @@ private:
     ProgressLine line_;
 };
 
-std::vector<std::string> command_for(const Repository &repository, const PgBackRestCall &call) {
+os::Command command_for(const Repository &repository, const PgBackRestCall &call) {
     // pgBackRest runs these only where the repository is.
     const bool is_remote =
         !repository.option("repo1-host").empty() && (call.command == "backup" || call.command == "expire");
@@ -143,8 +131,12 @@ std::vector<std::string> command_for(const Repository &repository, const PgBackR
     if (call.command == "restore")
         words.insert(words.end(), {"--reset-db-include", "--reset-db-exclude"});
     words.insert(words.end(), call.arguments.begin(), call.arguments.end());
-    words.insert(words.begin(), {"/usr/bin/env", "TZ=" + call.time_zone});
-    return is_remote ? on_repository_host(repository, words) : words;
+    if (is_remote)
+        words.insert(words.begin(), {"/usr/bin/env", "TZ=" + call.environment.at("TZ").value_or("")});
+    os::Command command = is_remote ? on_repository_host(repository, words) : os::Command(words, call.environment);
+    command.environment.merge(environment_for(Child::client));
+    remove_pgbackrest_variables(command.environment);
+    return command;
 }
 
 } // namespace
@@ -174,13 +166,11 @@ std::string without_credentials(std::string text, const Repository &repository) 
 }
 
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call) {
-    unset_pgbackrest_variables();
     CopyProgress progress(call.progress);
     os::Hear hear;
     if (!call.progress.empty())
         hear = [&progress](const std::string &line) { return progress.hear(line); };
     const os::Ran ran = os::run(command_for(repository, call), os::Echo::off, hear, os::Family::group, call.timeout);
-    ::unsetenv(host_options_variable);
     progress.end();
     if (ran.status != 0)
         throw PgBackRestError("pgbackrest " + call.command +
@@ -259,7 +249,7 @@ bool pgbackrest_has_option(const std::string &command, const std::string &option
     return os::run({find_program("pgbackrest"), "--no-config", "help", command, option}, os::Echo::off).status == 0;
 }
 
-std::string pgbackrest_version() { return os::run({find_program("pgbackrest"), "version"}, os::Echo::off).output; }
+std::string pgbackrest_version() { return os::query({find_program("pgbackrest"), "version"}).output; }
 
 std::string system_user_name() {
     const passwd *user = ::getpwuid(::geteuid());

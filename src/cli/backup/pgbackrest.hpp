@@ -4,6 +4,7 @@
 // Depend only on the commands and options that "pgbackrest help" lists: a release may remove any other.
 #pragma once
 
+#include "os/process.hpp"
 #include "repository.hpp"
 
 #include "client/failure.hpp"
@@ -34,8 +35,10 @@ struct PgBackRestCall {
     std::chrono::seconds timeout = std::chrono::hours(24 * 365);
     bool returns_warnings = false; // as part of the output
     std::string stanza{};          // in place of the repository's
-    std::string time_zone = "UTC"; // as the variable TZ; the label of a backup is its local time
     std::string lock_directory{};  // in place of the repository's
+
+    // The label of a backup is its local time. No other variable reaches a repository host.
+    os::Environment environment = {{"TZ", "UTC"}};
 };
 
 // Returns its output. Throws PgBackRestError with pgBackRest's message, or Failure if it is not installed.

@@ -35,8 +35,7 @@ std::string require_primary_here(Cluster &cluster, Connection &local) {
 
 // The user's variables must not lead this program or pgBackRest to another server or database.
 Conninfo conninfo_for(const LocalServer &server) {
-    ::unsetenv("PGHOSTADDR");
-    ::unsetenv("PGSERVICE");
+    forget_variables({"PGHOSTADDR", "PGSERVICE"});
     Conninfo conninfo = server.conninfo();
     conninfo.set("dbname", "postgres");
     return conninfo;

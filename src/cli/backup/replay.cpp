@@ -176,10 +176,9 @@ private:
     bool serve_until_ready() {
         const Fd request(open_new_pipe(server_.directory() + "/request"));
         const Fd reply(open_new_pipe(server_.directory() + "/reply"));
-        ::setenv("PG_HA_PIPES", server_.directory().c_str(), 1);
         problem_.reset();
         is_pruned_ = prune_two_phase_files(program_directory(), server_.data_directory());
-        server_.start();
+        server_.start({}, {{"PG_HA_PIPES", server_.directory()}});
         while (server_.is_running() && !server_.is_ready()) {
             os::leave_if_stopped();
             pollfd wait{request.get(), POLLIN, 0};

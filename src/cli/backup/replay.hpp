@@ -3,7 +3,7 @@
 // Replays the archive on a restored backup. Lost or damaged WAL must never pass for the end of the archive.
 #pragma once
 
-#include "private_server.hpp"
+#include "cli/host/private_server.hpp"
 #include "restore_plan.hpp"
 
 #include <functional>

@@ -37,7 +37,7 @@ bool has_resource_manager(std::string entry) {
     if (!entry.starts_with('/')) {
         entry.erase(0, entry.starts_with("$libdir/") ? entry.find('/') + 1 : 0);
         const std::string configured =
-            os::run({program_directory() + "/pg_config", "--pkglibdir"}, os::Echo::off).output;
+            os::query(Installation().command(Child::client, "pg_config", {"--pkglibdir"})).output;
         directories = {program_directory() + "/../lib/", configured.substr(0, configured.find('\n')) + "/"};
     }
     return std::ranges::any_of(directories, [&](const std::string &directory) {

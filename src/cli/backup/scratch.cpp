@@ -45,7 +45,8 @@ std::string scratch_path(const LocalServer &host, const std::string &parent, con
     return std::filesystem::path(real) / (std::filesystem::path(host.directory).filename().string() + suffix);
 }
 
-Scratch::Scratch(const std::string &path) : server_(path, path + "/data"), lock_(lock_directory(path)) {}
+Scratch::Scratch(const std::string &path, const Installation &installation)
+    : server_(path, path + "/data", installation), lock_(lock_directory(path)) {}
 
 Scratch::~Scratch() {
     if (is_kept_)

@@ -4,7 +4,7 @@
 // command uses it at a time.
 #pragma once
 
-#include "private_server.hpp"
+#include "cli/host/private_server.hpp"
 
 #include "cli/host/local_server.hpp"
 #include "client/failure.hpp"
@@ -26,7 +26,7 @@ std::string scratch_path(const LocalServer &host, const std::string &parent, con
 class Scratch {
 public:
     // Creates the directory, or takes over that of an earlier command as it is. Throws Failure.
-    explicit Scratch(const std::string &path);
+    explicit Scratch(const std::string &path, const Installation &installation = {});
     ~Scratch(); // ends the server and removes the directory, unless it is to be kept
     Scratch(const Scratch &) = delete;
     Scratch &operator=(const Scratch &) = delete;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "command_lock.hpp"
 
+#include "cli/host/host_member.hpp"
 #include "client/wait.hpp"
 
 #include <iostream>
@@ -34,6 +35,12 @@ CommandLock::CommandLock(std::string command, std::function<Session()> connect_t
 CommandLock::CommandLock(std::string command, Cluster &cluster)
     : CommandLock(std::move(command), [&cluster] { return cluster.primary().session; }) {
     has_seen_primary_ = true;
+}
+
+StopPermit CommandLock::hold_to_stop(const LocalServer &server) {
+    if (has_postmaster(server))
+        hold();
+    return {};
 }
 
 bool CommandLock::is_held() {

@@ -7,6 +7,7 @@
 // command must therefore call hold() before each check that precedes a stop.
 #pragma once
 
+#include "cli/host/server_control.hpp"
 #include "cluster.hpp"
 
 #include <chrono>
@@ -25,6 +26,9 @@ public:
 
     // Returns whether it had to wait. Throws Failure after the timeout, and at once if it has never seen a primary.
     bool hold(std::chrono::seconds timeout = command_lock_timeout);
+
+    // A stopped server needs no lock: it has no vote to lose, and may be what another command is waiting for.
+    StopPermit hold_to_stop(const LocalServer &server);
 
     bool is_held();
 

@@ -95,8 +95,7 @@ std::string make_private_directory() {
 }
 
 std::string edited_text(const std::string &editor, const std::string &path) {
-    setenv("PG_HA_EDITED_FILE", path.c_str(), 1); // the editor is a shell command, but the path must stay one word
-    if (!run_on_terminal_as_caller(editor + " \"$PG_HA_EDITED_FILE\""))
+    if (!run_on_terminal_as_caller(editor + " " + shell_word(path)))
         throw Failure("the editor \"" + editor + "\" failed, so nothing has been changed");
     const AsRoot as_caller;
     return read_input(path);

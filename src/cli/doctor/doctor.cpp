@@ -6,7 +6,7 @@
 #include "cli/command/command_line.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/clone_source.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "cli/member/member_router.hpp"
 #include "net/addresses.hpp"
 #include "client/failure.hpp"

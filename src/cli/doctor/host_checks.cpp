@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "host_checks.hpp"
 
+#include "cli/host/restart_checks.hpp"
 #include "cli/host/unit.hpp"
 #include "cli/host/volumes.hpp"
 #include "client/session.hpp"
@@ -114,8 +115,6 @@ void check_state(const LocalServer &server, Report &report) {
 
 void check_unit(const LocalServer &server, bool running, Report &report) {
     report.look("unit", "systemd starts this server at boot, and again after a crash");
-    for (const Failure &problem : unit_problems(server))
-        report.find("unit", "", problem.what(), problem.hint());
     if (const std::string commands = commands_for_boot(server); !commands.empty())
         report.find("unit", "", "it does not start at boot", "Run: " + commands + ".");
     if (const std::string state = unit_property(server.unit(), "ActiveState"); running && (state == "inactive" || state == "failed"))
@@ -125,6 +124,15 @@ void check_unit(const LocalServer &server, bool running, Report &report) {
         report.find("unit", "", "systemd does not start it again after a crash",
                     "systemctl edit " + shell_argument(server.unit()) +
                         ", and write there: [Unit], StartLimitIntervalSec=0, [Service], Restart=on-failure, RestartSec=1s, each on its own line.");
+}
+
+void check_restart(const LocalServer &server, Report &report) {
+    report.look("start", "this server would start again after a stop");
+    for (const RestartRefusal &found : restart_refusals(read_host_facts(server, Purpose::doctor), Purpose::doctor))
+        if (found.is_warning)
+            report.note(found.failure.what());
+        else
+            report.find(found.check == HostCheck::unit || found.check == HostCheck::boot ? "unit" : "start", "", found.failure.what(), found.failure.hint());
 }
 
 void check_other_disks(const LocalServer &server, Report &report) {
@@ -155,6 +163,7 @@ void check_host(const LocalServer &server, bool running, Report &report) {
         if (!server.unit().empty())
             check_unit(server, running, report);
     });
+    check_restart(server, report);
 }
 
 } // namespace pg_ha::cli

@@ -2,7 +2,7 @@
 #include "server_facts.hpp"
 
 #include "cli/host/libraries.hpp"
-#include "cli/member/host_software.hpp"
+#include "cli/host/host_software.hpp"
 #include "cli/member/setup.hpp"
 #include "client/failure.hpp"
 

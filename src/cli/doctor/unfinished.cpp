@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "unfinished.hpp"
 
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "cli/member/set_aside.hpp"
 #include "cli/restore/journal.hpp"
 #include "cli/upgrade/upgrade_host.hpp"

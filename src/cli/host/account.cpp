@@ -37,10 +37,13 @@ bool change_to(uid_t user, gid_t group) {
     return ::syscall(set_users, 0, 0, 0) == 0 && ::syscall(set_groups, group, group, 0) == 0 && ::syscall(set_users, user, user, 0) == 0;
 }
 
-std::vector<std::string> callers_shell(const std::string &command) {
-    if (!caller)
-        return {"/bin/sh", "-c", command};
-    return {"/bin/sh", "-c", R"(cd "$1" && HOME=$2 exec /bin/sh -c "$3")", "sh", caller->directory, caller->home, command};
+os::Command callers_shell(const std::string &text) {
+    os::Command command = {"/bin/sh", "-c", text};
+    if (caller) {
+        command.environment["HOME"] = caller->home;
+        command.directory = caller->directory;
+    }
+    return command;
 }
 
 } // namespace
@@ -74,15 +77,10 @@ os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit, co
 
 // The terminal sends SIGINT and SIGQUIT to both processes, and an editor may use their keys.
 bool run_on_terminal_as_caller(const std::string &command) {
-    std::vector<std::string> words = callers_shell(command);
-    std::vector<char *> arguments;
-    for (std::string &word : words)
-        arguments.push_back(word.data());
-    arguments.push_back(nullptr);
     const AsRoot root;
     const pid_t child = ::fork();
     if (child == 0) {
-        ::execv(arguments[0], arguments.data());
+        os::replace_process(callers_shell(command));
         ::_exit(127);
     }
     struct sigaction ignore = {}, interrupt = {}, quit = {};

@@ -4,8 +4,6 @@
 #include "account.hpp"
 #include "cli/command/command_line.hpp"
 #include "client/failure.hpp"
-#include "client/wait.hpp"
-#include "driver/repository_file.hpp"
 #include "driver/state_file.hpp"
 #include "libraries.hpp"
 #include "member/user_data.hpp"
@@ -20,7 +18,6 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
-#include <iostream>
 #include <sstream>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -30,12 +27,6 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr const char *debian_tools = "/usr/bin/pg_createcluster";
-
-void must(const std::vector<std::string> &command, const std::string &what) {
-    const os::Ran ran = os::run(without_client_variables(command), os::Echo::off);
-    if (ran.status != 0)
-        throw Failure(what + ": " + os::last_lines(ran.output));
-}
 
 // The files in /etc are root's where a tool for configurations writes them.  PostgreSQL never runs as root.
 uid_t user_of(const std::string &cluster) {
@@ -52,32 +43,6 @@ std::vector<std::string> options_for_texts(const char *language) {
     if (locale.empty() || locale == "C" || locale == "POSIX")
         return {"--encoding=UTF8", "--locale=C"};
     return {"--locale=" + locale};
-}
-
-LocalServer debian_server(const std::string &cluster) {
-    LocalServer server;
-    server.debian = cluster;
-    server.config_file = "/etc/postgresql/" + cluster + "/postgresql.conf";
-    const Installation of_cluster = {"/usr/lib/postgresql/" + cluster.substr(0, cluster.find('/')) + "/bin"};
-    if (program_directory().starts_with("/usr/lib/postgresql/") && os::exists(of_cluster.program("postgres")))
-        server.installation = of_cluster;
-    if (os::is_root())
-        work_as(user_of(cluster));
-    server.directory = server.setting("data_directory").value_or("/var/lib/postgresql/" + cluster);
-    return server;
-}
-
-// postmaster.pid.  What the server has not written yet is empty.
-struct LockFile {
-    std::string process, directory, start_time, port, socket_directory, listen_address;
-};
-
-LockFile read_lock_file(const std::string &directory) {
-    std::istringstream lines(os::read_text(directory + "/postmaster.pid"));
-    LockFile lock;
-    for (std::string *line : {&lock.process, &lock.directory, &lock.start_time, &lock.port, &lock.socket_directory, &lock.listen_address})
-        std::getline(lines, *line);
-    return lock;
 }
 
 // The state directory is named after the server's own path to its data, which may lead through a symbolic link.
@@ -103,15 +68,7 @@ std::string service_of(const std::string &process) {
 }
 
 // It may have ended and left the server running, as Patroni does.
-bool is_active(const std::string &service) {
-    const AsRoot root; // others need a message bus, which not every host has
-    return os::run({"/usr/bin/systemctl", "is-active", service}, os::Echo::off).status == 0;
-}
-
-bool is_enabled(const std::string &service) {
-    const AsRoot root;
-    return os::run({"/usr/bin/systemctl", "is-enabled", service}, os::Echo::off).status == 0;
-}
+bool is_active(const std::string &service) { return systemctl({"is-active", service}).status == 0; }
 
 // The server's user may run the same directory with pg_ctl, as long as the unit is not in use.
 std::optional<LocalServer> pgdg_server(const std::string &wanted) {
@@ -123,7 +80,7 @@ std::optional<LocalServer> pgdg_server(const std::string &wanted) {
         return std::nullopt;
     if (os::is_root())
         work_as(user_named("postgres"));
-    else if (!is_active(pgdg_unit(major)) && !is_enabled(pgdg_unit(major)))
+    else if (!is_active(pgdg_unit(major)) && systemctl({"is-enabled", pgdg_unit(major)}).status != 0)
         return std::nullopt;
     return LocalServer{directory, directory + "/postgresql.conf", "", {}, major};
 }
@@ -146,40 +103,6 @@ std::optional<std::string> recorded_port(const LocalServer &server) {
     const StateView view = read_state(server.state_directory());
     const Member *self = view.condition == StateCondition::valid ? view.state.configuration.find(view.state.self) : nullptr;
     return self ? std::optional(std::to_string(self->postgres.port)) : std::nullopt;
-}
-
-std::vector<std::string> control_command(const LocalServer &server, const std::string &step) {
-    const std::size_t slash = server.debian.find('/');
-    if (!server.debian.empty())
-        return {"/usr/bin/pg_ctlcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1), step};
-    std::vector<std::string> command;
-    // They would override pg_ha's repository.  A site's own archive_command may need them.
-    for (char **variable = environ; *variable != nullptr; variable++)
-        if (const std::string text = *variable; step == "start" && text.starts_with("PGBACKREST_") && !server.setting(repository_setting).value_or("").empty())
-            command.insert(command.end(), {"-u", text.substr(0, text.find('='))});
-    command.insert(command.end(), {server.installation.program("pg_ctl"), "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step});
-    return command;
-}
-
-// Errors from before the start of the logging collector are only in the journal. A plain stop would also stop the
-// units that require this one, such as an application's, and the start would not bring them back.
-void control_unit(const LocalServer &server, const std::string &step) {
-    const AsRoot root;
-    const os::Ran bound = os::run({"/usr/bin/systemctl", "show", "--value", "--property=BoundBy", server.unit()}, os::Echo::off);
-    if (step == "stop" && bound.status == 0 && bound.output.size() > 1)
-        std::cerr << "WARNING:  units with BindsTo= stop with the server. Start them again afterwards: " + bound.output;
-    const char *mode = step == "stop" ? "--job-mode=ignore-requirements" : "--job-mode=replace";
-    const os::Ran ran = os::run({"/usr/bin/systemctl", step, mode, server.unit()}, os::Echo::off);
-    if (ran.status != 0)
-        throw Failure("could not " + step + " " + server.name() + ": " + os::last_lines(ran.output),
-                      "See \"journalctl -u " + server.unit() + "\" and \"" + server.log_file() + "\".");
-}
-
-// Release 1.1 left a port that came from PGPORT out of the files.
-void keep_port_from_environment(const LocalServer &server) {
-    const std::string file = server.directory + "/postgresql.auto.conf";
-    if (const auto port = port_from_environment(server); port && recorded_port(server) == port)
-        os::write_file(file, os::read_for_edit(file) + "\nport = '" + *port + "'\n");
 }
 
 std::string debian_name_of(const std::string &directory) {
@@ -262,6 +185,28 @@ Conninfo LocalServer::conninfo() const {
     return conninfo;
 }
 
+LockFile read_lock_file(const std::string &directory) {
+    std::istringstream lines(os::read_text(directory + "/postmaster.pid"));
+    LockFile lock;
+    for (std::string *line : {&lock.process, &lock.directory, &lock.start_time, &lock.port, &lock.socket_directory, &lock.listen_address, &lock.shared_memory})
+        std::getline(lines, *line);
+    lines >> lock.status;
+    return lock;
+}
+
+LocalServer debian_server(const std::string &cluster) {
+    LocalServer server;
+    server.debian = cluster;
+    server.config_file = "/etc/postgresql/" + cluster + "/postgresql.conf";
+    const Installation of_cluster = {"/usr/lib/postgresql/" + cluster.substr(0, cluster.find('/')) + "/bin"};
+    if (program_directory().starts_with("/usr/lib/postgresql/") && os::exists(of_cluster.program("postgres")))
+        server.installation = of_cluster;
+    if (os::is_root())
+        work_as(user_of(cluster));
+    server.directory = server.setting("data_directory").value_or("/var/lib/postgresql/" + cluster);
+    return server;
+}
+
 LocalServer find_local_server(const std::string &named) {
     const std::string wanted = named.empty() ? directory_from_environment() : named;
     const std::string directory = wanted.empty() ? "" : as_server_spells(wanted);
@@ -298,9 +243,18 @@ std::optional<std::string> port_from_environment(const LocalServer &server) {
     return present == port ? std::optional(port) : std::nullopt;
 }
 
-void check_may_control(const LocalServer &server) {
+void keep_port_from_environment(const LocalServer &server) {
+    const std::string file = server.directory + "/postgresql.auto.conf";
+    if (const auto port = port_from_environment(server); port && recorded_port(server) == port)
+        os::write_file(file, os::read_for_edit(file) + "\nport = '" + *port + "'\n");
+}
+
+void check_privileges(const LocalServer &server) {
     if (!server.unit().empty() && !os::is_root())
         throw Failure("systemd starts PostgreSQL on this host, which requires root", "Run the same command with sudo.");
+}
+
+void check_has_no_other_manager(const LocalServer &server) {
     if (!is_running(server))
         return;
     const std::string service = service_of(read_lock_file(server.directory).process);
@@ -319,13 +273,13 @@ void make_server(const LocalServer &server, const std::string &password_file) {
         command.insert(command.end(), texts.begin(), texts.end());
         if (!password_file.empty())
             command.push_back("--pwfile=" + password_file);
-        return must(command, what);
+        return (void)run_or_fail({command, environment_for(Child::member_server)}, what);
     }
     const std::size_t slash = server.debian.find('/');
     std::vector<std::string> command = {debian_tools, server.debian.substr(0, slash), server.debian.substr(slash + 1)};
     command.insert(command.begin() + 1, texts.begin(), texts.end());
     const AsRoot root;
-    must(command, what);
+    run_or_fail({command, environment_for(Child::member_server)}, what);
 }
 
 void remove_new_server(const LocalServer &server) {
@@ -338,7 +292,7 @@ void remove_new_server(const LocalServer &server) {
     }
     const std::size_t slash = server.debian.find('/');
     const AsRoot root;
-    must({"/usr/bin/pg_dropcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1)}, "could not remove " + server.name());
+    run_or_fail({"/usr/bin/pg_dropcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1)}, "could not remove " + server.name());
 }
 
 bool holds_data(const LocalServer &server) { return !find_user_data(server.directory).empty(); }
@@ -356,50 +310,6 @@ std::string end_of_log(const LocalServer &server) {
     std::stringstream text;
     text << in.rdbuf();
     return text.str();
-}
-
-void control(const LocalServer &server, const std::string &action) {
-    const std::string log = server.log_file();
-    (void)std::signal(SIGHUP, SIG_IGN); // a lost terminal must not leave the server down
-    if (action != "stop")
-        keep_port_from_environment(server);
-    // Debian's "restart" would only start systemd's unit, beside a server that was started in another way.
-    for (const std::string &step : action == "restart" ? std::vector<std::string>{"stop", "start"} : std::vector{action}) {
-        if (server.pgdg != 0 ? step != "reload" : step == "stop" && !server.unit().empty() && os::is_root()) {
-            control_unit(server, step);
-            if (step == "start" || !is_running(server)) // or else it was not started by its unit
-                continue;
-        }
-        std::optional<AsRoot> root;
-        if (!server.debian.empty())
-            root.emplace();
-        const os::Ran ran = os::run(without_client_variables(control_command(server, step)), os::Echo::off);
-        if (ran.status == 0)
-            continue;
-        const std::string end = end_of_log(server);
-        throw Failure("could not " + step + " " + server.name() + ":\n" + os::last_lines(end.empty() ? ran.output : end),
-                      "These are the last lines of \"" + log + "\".");
-    }
-}
-
-void start_without_delay(const LocalServer &server) {
-    if (server.debian.empty())
-        return control(server, "start");
-    std::vector<std::string> command = control_command(server, "start");
-    command.insert(command.begin(), {"/bin/sh", "-c", "\"$@\" >/dev/null 2>&1 &", "sh"});
-    if (!server.unit().empty())
-        command = {"/usr/bin/systemctl", "start", "--no-block", server.unit()};
-    {
-        const AsRoot root;
-        must(command, "could not start " + server.name());
-    }
-    const auto lock = [&server] { return os::read_text(server.directory + "/postmaster.pid"); };
-    const auto is_ready = [&lock] { return lock().ends_with("\nready   \n"); };
-    if (!poll_until(std::chrono::seconds(20), is_ready))
-        (void)poll_until(std::chrono::seconds(280), [&] { return lock().empty() || is_ready(); });
-    if (!is_ready())
-        throw Failure("could not start " + server.name() + ":\n" + os::last_lines(end_of_log(server)),
-                      "These are the last lines of \"" + server.log_file() + "\".");
 }
 
 } // namespace pg_ha::cli

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The PostgreSQL server on this host: where its files are, and how it is made, started and stopped.  Debian's tools do
-// it, which ask systemd where that runs; or the unit of PGDG's RPM packages; or else PostgreSQL's own.
+// The PostgreSQL server on this host: where its files are, whether it runs, and how it is made.
 //
 // Must never remove a data directory that holds something.
 #pragma once
@@ -38,23 +37,29 @@ inline constexpr const char *local_directory_help = "data directory of the serve
 // Throws Failure.
 LocalServer find_local_server(const std::string &directory);
 
+LocalServer debian_server(const std::string &cluster); // the same for "15/main"
+
 // For commands that only ask: root on a host with a server of Debian's or PGDG's is let in as its user.
 void work_as_local_user();
 
 // PGPORT, if the server's files name no port and the server is not known at another one.  A server that pg_hactl starts
 // does not get that variable, so the port has to be written to its files.
 std::optional<std::string> port_from_environment(const LocalServer &server);
+void keep_port_from_environment(const LocalServer &server); // release 1.1 left it out of the files
 
-void check_may_control(const LocalServer &server); // throws Failure if another user has to start it, or another program does
+// postmaster.pid.  What the server has not written yet is empty.
+struct LockFile {
+    std::string process, directory, start_time, port, socket_directory, listen_address, shared_memory, status;
+};
+LockFile read_lock_file(const std::string &directory);
+
+void check_privileges(const LocalServer &server);           // throws Failure if another user has to start it
+void check_has_no_other_manager(const LocalServer &server); // throws Failure if another program does
 // password_file: with the password of the superuser; empty: none, only the user of the same name is let in.
 void make_server(const LocalServer &server, const std::string &password_file = "");
 void remove_new_server(const LocalServer &server); // what make_server() has just made, but not the directory itself
 bool holds_data(const LocalServer &server);        // tables or databases that somebody has made; also while it is down
 bool is_running(const LocalServer &server);
-void control(const LocalServer &server, const std::string &action); // start, stop, restart; returns when it is done
-std::string end_of_log(const LocalServer &server);                  // empty: there is none, or not for us
-
-// Starts a member that was shut down cleanly, without the seconds for which pg_ctlcluster tries to log in to it.
-void start_without_delay(const LocalServer &server);
+std::string end_of_log(const LocalServer &server); // empty: there is none, or not for us
 
 } // namespace pg_ha::cli

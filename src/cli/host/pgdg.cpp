@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "pgdg.hpp"
 
-#include "account.hpp"
 #include "cli/command/command_line.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 
 #include <regex>
 
@@ -23,10 +21,7 @@ std::string pgdg_unit(unsigned major) { return "postgresql-" + std::to_string(ma
 std::string pgdg_directory(unsigned major) {
     if (major == 0 || !os::exists("/run/systemd/system"))
         return "";
-    const AsRoot root;
-    const os::Ran ran = os::run(
-        {"/usr/bin/systemctl", "show", "--property=Environment,EnvironmentFiles,ExecStart,User", pgdg_unit(major)},
-        os::Echo::off);
+    const os::Ran ran = systemctl({"show", "--property=Environment,EnvironmentFiles,ExecStart,User", pgdg_unit(major)});
     const std::string properties = "\n" + ran.output;
     const auto has = [&properties](const std::string &text) { return properties.find(text) != std::string::npos; };
     const auto runs = [&](const char *name) {

@@ -1,24 +1,23 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "programs.hpp"
 
+#include "account.hpp"
 #include "client/failure.hpp"
 #include "config_text.hpp"
 #include "core/address_text.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 
-#include <array>
+#include <algorithm>
+#include <libpq-fe.h>
 #include <map>
+#include <memory>
 #include <regex>
 #include <sys/wait.h>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
 namespace {
-
-constexpr std::array client_variables = {
-    "PGAPPNAME", "PGCLIENTENCODING", "PGDATABASE", "PGDATESTYLE", "PGGEQO", "PGHOST", "PGHOSTADDR",
-    "PGOPTIONS", "PGPASSWORD",       "PGPORT",     "PGSERVICE",   "PGTZ",   "PGUSER", "PGTARGETSESSIONATTRS"};
 
 // A command reads hundreds of settings, and each answer starts PostgreSQL.  So an answer is kept while the files are
 // the same.
@@ -29,17 +28,19 @@ struct ShownSetting {
 thread_local std::map<std::vector<std::string>, ShownSetting> shown_settings;
 
 os::Ran show_setting(const Installation &installation, const std::string &config_file, const std::string &name,
-                     const std::string &log_level, std::vector<std::string> variables = {}) {
+                     const std::optional<std::string> &port_variable = std::nullopt) {
     const std::string directory = config_file.substr(0, config_file.rfind('/'));
-    variables.insert(variables.end(), {installation.program("postgres"), "-C", name, "-D", directory, "-c",
-                                       "config_file=" + config_file, "-c", "log_min_messages=" + log_level});
-    const std::optional<std::string> text = configuration_text(config_file);
-    if (const auto shown = shown_settings.find(variables);
+    os::Command command = installation.command(
+        Child::member_server, "postgres",
+        {"-C", name, "-D", directory, "-c", "config_file=" + config_file, "-c", "log_min_messages=log"});
+    command.environment["PGPORT"] = port_variable;
+    const std::optional<std::string> text = port_variable ? std::nullopt : configuration_text(config_file);
+    if (const auto shown = shown_settings.find(command.words);
         shown != shown_settings.end() && shown->second.configuration == text)
         return shown->second.ran;
-    os::Ran ran = os::run(without_client_variables(variables), os::Echo::off);
+    os::Ran ran = os::query(command);
     if (ran.status == 0 && text && text == configuration_text(config_file))
-        shown_settings[variables] = {*text, ran};
+        shown_settings[command.words] = {*text, ran};
     return ran;
 }
 
@@ -47,7 +48,7 @@ os::Ran show_setting(const Installation &installation, const std::string &config
 
 int Installation::version() const {
     if (os::exists(program("postgres"))) {
-        const os::Ran ran = os::run({program("postgres"), "--version"}, os::Echo::off);
+        const os::Ran ran = os::query({program("postgres"), "--version"});
         std::smatch parts;
         if (std::regex_search(ran.output, parts, std::regex(R"(\(PostgreSQL\) (\d+)(\.(\d+))?)")))
             return std::stoi(parts[1]) * 10000 + (parts[3].matched ? std::stoi(parts[3]) : 0);
@@ -61,12 +62,45 @@ std::string program_directory() {
     return self.substr(0, self.rfind('/'));
 }
 
-std::vector<std::string> without_client_variables(const std::vector<std::string> &command) {
-    std::vector<std::string> words = {"/usr/bin/env"};
-    for (const char *name : client_variables)
-        words.insert(words.end(), {"-u", name});
-    words.insert(words.end(), command.begin(), command.end());
-    return words;
+os::Environment environment_for(Child child) {
+    os::Environment environment;
+    for (const char *name : {"PGAPPNAME", "PGCLIENTENCODING", "PGDATABASE", "PGDATESTYLE", "PGGEQO", "PGHOST",
+                             "PGHOSTADDR", "PGOPTIONS", "PGPORT", "PGSERVICE", "PGTARGETSESSIONATTRS", "PGTZ"})
+        environment[name].reset();
+    if (child != Child::client)
+        environment.insert({{"PGPASSWORD", std::nullopt}, {"PGUSER", std::nullopt}});
+    const std::unique_ptr<PQconninfoOption, void (*)(PQconninfoOption *)> options(
+        child == Child::private_server ? PQconninfoParse("", nullptr) : nullptr, PQconninfoFree);
+    for (const PQconninfoOption *option = options.get(); option != nullptr && option->keyword != nullptr; option++)
+        if (option->envvar != nullptr)
+            environment[option->envvar].reset();
+    return environment;
+}
+
+void remove_pgbackrest_variables(os::Environment &environment) {
+    for (char **variable = environ; *variable != nullptr; variable++)
+        if (const std::string text = *variable; text.starts_with("PGBACKREST_"))
+            environment[text.substr(0, text.find('='))].reset();
+}
+
+void forget_variables(std::initializer_list<const char *> names) { std::ranges::for_each(names, ::unsetenv); }
+
+os::Command Installation::command(Child child, const std::string &name, std::vector<std::string> arguments) const {
+    arguments.insert(arguments.begin(), program(name));
+    return {arguments, environment_for(child)};
+}
+
+std::string run_or_fail(const os::Command &command, const std::string &what, const std::string &hint) {
+    const os::Ran ran = os::run(command, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure(what + ": " + os::last_lines(ran.output), hint);
+    return ran.output;
+}
+
+os::Ran systemctl(std::vector<std::string> arguments) {
+    const AsRoot root;
+    arguments.insert(arguments.begin(), "/usr/bin/systemctl");
+    return os::query(arguments);
 }
 
 int local_version() {
@@ -111,26 +145,21 @@ std::optional<std::string> read_setting(const std::string &config_file, const st
                                         const Installation &installation) {
     // A custom setting has no default.
     const auto text = name.find('.') != std::string::npos ? configuration_text(config_file) : std::nullopt;
-    if (text && !may_set(*text, name) && show_setting(installation, config_file, "port", "fatal").status == 0)
+    if (text && !may_set(*text, name) && show_setting(installation, config_file, "port").status == 0)
         return std::nullopt;
-    // Log messages, such as the one about a missing postgresql.auto.conf, must not become part of the value.
-    const os::Ran ran = show_setting(installation, config_file, name, "fatal");
+    const os::Ran ran = show_setting(installation, config_file, name);
     if (ran.status == 0)
         return ran.output.substr(0, ran.output.find_last_not_of('\n') + 1);
     // PostgreSQL exits with status 1 both for an unknown setting and for an invalid file. A built-in setting
-    // distinguishes the two, and this time the log shows where the error is.
-    const os::Ran check = show_setting(installation, config_file, "port", "log");
-    if (check.status == 0 && WIFEXITED(ran.status))
+    // distinguishes the two.
+    if (WIFEXITED(ran.status) && show_setting(installation, config_file, "port").status == 0)
         return std::nullopt;
-    const std::string &output = check.status == 0 ? ran.output : check.output;
     constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
-    const bool has_mark = (os::read_text(config_file) + output).find(byte_order_mark) != std::string::npos;
-    throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(output),
+    const bool has_mark = (os::read_text(config_file) + ran.output).find(byte_order_mark) != std::string::npos;
+    throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(ran.output),
                   has_mark ? "The file has an invisible byte order mark. Save it as UTF-8 without one." : "");
 }
 
-bool sets_port(const std::string &config_file) {
-    return show_setting({}, config_file, "port", "fatal", {"PGPORT=1"}).output != "1\n";
-}
+bool sets_port(const std::string &config_file) { return show_setting({}, config_file, "port", "1").output != "1\n"; }
 
 } // namespace pg_ha::cli

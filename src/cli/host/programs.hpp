@@ -4,6 +4,8 @@
 // uses a second installation.
 #pragma once
 
+#include "os/process.hpp"
+
 #include <optional>
 #include <string>
 #include <vector>
@@ -12,19 +14,40 @@ namespace pg_ha::cli {
 
 std::string program_directory();
 
+// The caller's variables may choose a server, a role or session settings. No child gets them all.
+enum class Child {
+    // It would take them for its own defaults and connections. Variables for TLS and for credential files stay.
+    member_server,
+
+    // A server that trusts its socket, or a client of one. It gets no variable of libpq.
+    private_server,
+
+    // It logs in as the caller, to a server that pg_hactl names.
+    client,
+};
+os::Environment environment_for(Child child);
+
+// All PGBACKREST_ variables, which would override the options of pg_ha's repository.
+void remove_pgbackrest_variables(os::Environment &environment);
+
+// For libpq in this process. No other thread may be connecting or running a program.
+void forget_variables(std::initializer_list<const char *> names);
+
 struct Installation {
     std::string directory = program_directory();
 
     [[nodiscard]] std::string program(const std::string &name) const { return directory + "/" + name; }
+    [[nodiscard]] os::Command command(Child child, const std::string &name, std::vector<std::string> arguments) const;
 
     // Such as 150020. Throws Failure if the programs are missing.
     [[nodiscard]] int version() const;
 };
 
-// The command without the variables by which the caller has chosen a server, a role or session settings for clients.
-// For every command that runs a PostgreSQL server, which would take those for its own defaults and connections.
-// Variables for TLS and for credential files stay. The command may begin with options and assignments for env(1).
-std::vector<std::string> without_client_variables(const std::vector<std::string> &command);
+// Returns the output, or throws Failure with `what` and the output's end.
+std::string run_or_fail(const os::Command &command, const std::string &what, const std::string &hint = "");
+
+// Runs as root if pg_hactl was started so. Other users need a message bus, which not every host has.
+os::Ran systemctl(std::vector<std::string> arguments);
 
 // The version() of pg_hactl's own installation.
 int local_version();

@@ -56,21 +56,26 @@ void make_control_file(const Installation &installation, const TrialDirectory &d
         std::filesystem::create_directories(directory.path() + name);
     directory.write("PG_VERSION", std::to_string(installation.version() / 10000) + "\n");
     directory.write("global/pg_control", "");
-    const os::Ran ran = os::run(
-        {installation.program("pg_resetwal"), "--force", "--wal-segsize=1", "-D", directory.path()}, os::Echo::off);
-    if (ran.status != 0)
-        throw Failure("could not prepare a directory to check the settings in: " + os::last_lines(ran.output));
+    run_or_fail(
+        installation.command(Child::private_server, "pg_resetwal", {"--force", "--wal-segsize=1", directory.path()}),
+        "could not prepare a directory to check the settings in");
 }
 
-void run_trial(const Trial &trial, const TrialDirectory &directory, std::vector<std::string> command) {
+// pg_ha judges its settings if it is the `module`.
+void run_trial(const Trial &trial, const std::string &module) {
+    const TrialDirectory directory(trial.data_directory);
+    make_control_file(trial.installation, directory);
     directory.write("postgresql.auto.conf", trial.auto_conf);
     const std::string config = os::exists(trial.config_file) ? trial.config_file : "/dev/null";
-    command.insert(command.end(), {"-D", directory.path()});
+    os::Command command = trial.installation.command(
+        Child::member_server, "postgres",
+        {"-C", "shared_memory_size", "-c", "shared_preload_libraries=" + module, "-D", directory.path()});
+    command.environment["PG_HA_TRIAL_FOR"] = trial.data_directory;
     for (const std::string &setting : std::vector<std::string>{
              "config_file=" + config, "data_directory=" + directory.path(), "lc_messages=C",
              "log_line_prefix=", "log_destination=stderr", "log_min_messages=warning", "log_error_verbosity=default"})
-        command.insert(command.end(), {"-c", setting});
-    os::Ran ran = os::run(without_client_variables(command), os::Echo::off);
+        command.add({"-c", setting});
+    os::Ran ran = os::query(command);
     if (ran.status == 0)
         return;
     for (std::size_t at = 0; (at = ran.output.find(directory.path(), at)) != std::string::npos; at++)
@@ -80,12 +85,7 @@ void run_trial(const Trial &trial, const TrialDirectory &directory, std::vector<
 
 } // namespace
 
-void try_postgres_settings(const Trial &trial) {
-    const TrialDirectory directory(trial.data_directory);
-    make_control_file(trial.installation, directory);
-    run_trial(trial, directory,
-              {trial.installation.program("postgres"), "-C", "shared_memory_size", "-c", "shared_preload_libraries="});
-}
+void try_postgres_settings(const Trial &trial) { run_trial(trial, ""); }
 
 // Other libraries are not loaded: they may expect a real data directory.
 void try_all_settings(const Trial &trial, const std::string &libraries) {
@@ -93,11 +93,7 @@ void try_all_settings(const Trial &trial, const std::string &libraries) {
     for (const std::string &entry : path_entries(libraries))
         if (library_name(entry) == "pg_ha")
             module = entry;
-    const TrialDirectory directory(trial.data_directory);
-    make_control_file(trial.installation, directory);
-    run_trial(trial, directory,
-              {"PG_HA_TRIAL_FOR=" + trial.data_directory, trial.installation.program("postgres"), "-C",
-               "shared_memory_size", "-c", "shared_preload_libraries=" + with_library("", module)});
+    run_trial(trial, with_library("", module));
 }
 
 } // namespace pg_ha::cli

@@ -17,14 +17,8 @@ namespace {
 constexpr const char *restart_drop_in =
     "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n";
 
-os::Ran run_systemctl(std::vector<std::string> arguments) {
-    const AsRoot root; // other users need a message bus, which not every host has
-    arguments.insert(arguments.begin(), "/usr/bin/systemctl");
-    return os::run(arguments, os::Echo::off);
-}
-
 std::string require_systemctl(const std::vector<std::string> &arguments) {
-    const os::Ran ran = run_systemctl(arguments);
+    const os::Ran ran = systemctl(arguments);
     if (ran.status != 0)
         throw Failure("systemctl " + arguments.front() + " has failed: " + os::last_lines(ran.output));
     return ran.output.substr(0, ran.output.find('\n'));
@@ -32,7 +26,7 @@ std::string require_systemctl(const std::vector<std::string> &arguments) {
 
 // The exit status is also 0 for a unit that is enabled only until the next boot.
 bool has_unit_file_state(const std::string &unit, const std::string &state) {
-    return run_systemctl({"is-enabled", unit}).output == state + "\n";
+    return systemctl({"is-enabled", unit}).output.starts_with(state + "\n");
 }
 
 std::string drop_in_directory(const LocalServer &server) {
@@ -58,6 +52,16 @@ std::string unit_to_enable(const LocalServer &server) { return server.debian.emp
 
 std::string command_for_start_mode(const LocalServer &server) {
     return "echo auto >" + shell_argument(start_file(server));
+}
+
+Failure start_mode_refusal(const LocalServer &server) {
+    return Failure("\"" + start_file(server) + "\" says " + start_mode(server),
+                   "As root, run: " + command_for_start_mode(server));
+}
+
+void check_is_not_masked(const std::string &unit, Refusals &refusals) {
+    if (has_unit_file_state(unit, "masked"))
+        refusals.add("the unit " + unit + " is masked", "Run: systemctl unmask " + shell_argument(unit));
 }
 
 // Debian enables patroni.service on each host that has the package, so that unit counts only for Patroni's own data.
@@ -94,19 +98,22 @@ void let_start_at_boot(const LocalServer &server) {
         require_systemctl({"enable", unit_to_enable(server)});
 }
 
-std::vector<Failure> unit_problems(const LocalServer &server) {
-    std::vector<Failure> problems;
-    const std::string mode = start_mode(server);
-    if (mode == "disabled" || (mode != "auto" && ::access(start_file(server).c_str(), W_OK) != 0))
-        problems.emplace_back("\"" + start_file(server) + "\" says " + mode,
-                              "As root, run: " + command_for_start_mode(server));
-    for (const std::string &unit : std::set{server.unit(), unit_to_enable(server)})
-        if (has_unit_file_state(unit, "masked"))
-            problems.emplace_back("the unit " + unit + " is masked", "Run: systemctl unmask " + shell_argument(unit));
+void check_unit_starts(const LocalServer &server, Refusals &refusals) {
+    if (start_mode(server) == "disabled")
+        refusals.add(start_mode_refusal(server));
+    if (!server.unit().empty())
+        check_is_not_masked(server.unit(), refusals);
+}
+
+void check_start_at_boot(const LocalServer &server, Refusals &refusals) {
+    if (server.unit().empty())
+        return;
+    if (start_mode(server) != "auto" && ::access(start_file(server).c_str(), W_OK) != 0)
+        refusals.add(start_mode_refusal(server));
+    check_is_not_masked(unit_to_enable(server), refusals);
     if (const std::string units = enabled_patroni_units(server); !units.empty())
-        problems.emplace_back("Patroni would manage this server after the next boot",
-                              "If Patroni still runs, pause it first. Run: systemctl disable --now" + units);
-    return problems;
+        refusals.add("Patroni would manage this server after the next boot",
+                     "If Patroni still runs, pause it first. Run: systemctl disable --now" + units);
 }
 
 bool comes_back(const LocalServer &server) {

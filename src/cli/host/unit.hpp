@@ -3,10 +3,8 @@
 // What systemd does with the server on this host at boot and after a crash. The functions need a server with a unit.
 #pragma once
 
-#include "client/failure.hpp"
+#include "cli/command/refusals.hpp"
 #include "local_server.hpp"
-
-#include <vector>
 
 namespace pg_ha::cli {
 
@@ -17,8 +15,9 @@ std::string unit_property(const std::string &unit, const std::string &name);
 std::string commands_for_boot(const LocalServer &server);
 void let_start_at_boot(const LocalServer &server);
 
-// Why the server could not be started after a stop, or would get another manager at boot.
-std::vector<Failure> unit_problems(const LocalServer &server);
+// For any server: why it could not be started after a stop, and why it would not start at boot or get another manager.
+void check_unit_starts(const LocalServer &server, Refusals &refusals);
+void check_start_at_boot(const LocalServer &server, Refusals &refusals);
 
 bool comes_back(const LocalServer &server); // systemd starts it again after a crash; Debian's unit does not by itself
 void let_come_back(const LocalServer &server);

@@ -94,8 +94,8 @@ template <typename Take> std::string read_wal(const Kept &kept, const WalPiece &
         return stretch.missing;
     std::string complaint;
     const os::Ran ran = os::run(
-        {program_directory() + "/pg_waldump", "-p", kept.directory, "-s", to_string(piece.from), "-e", to_string(stretch.end),
-         stretch.first, stretch.last},
+        Installation().command(Child::client, "pg_waldump",
+                               {"-p", kept.directory, "-s", to_string(piece.from), "-e", to_string(stretch.end), stretch.first, stretch.last}),
         os::Echo::off, [&](const std::string &text) {
             const std::string line = text.substr(0, text.find('\n'));
             if (line.starts_with("pg_waldump: "))

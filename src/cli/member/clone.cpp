@@ -65,7 +65,7 @@ void check_parts(const CloneSource &source, const CloneOptions &options, const C
 BaseBackup plan_copy(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
     Conninfo conninfo = source.session->conninfo();
     conninfo.set("application_name", "pg_hactl");
-    BaseBackup backup = {program_directory(), for_command_line(conninfo.text()), target.copy(), options.wal_directory, options.mapping};
+    BaseBackup backup = {program_directory(), for_command_line("-d", conninfo.text()), target.copy(), options.wal_directory, options.mapping};
     if (!options.rate.empty())
         backup.options.push_back("--max-rate=" + options.rate);
     backup.is_flushed = !options.no_sync;
@@ -85,7 +85,6 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
         throw Failure("interrupted; the unfinished copy is still in \"" + options.directory + "\"",
                       "Run the same command again. It removes the unfinished copy and starts over.");
     }
-    ::unsetenv("PGPASSWORD"); // a server that inherited it would ignore its password file
     display.end();
     seconds = display.seconds();
     if (ran.status == 0) {

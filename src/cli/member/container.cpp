@@ -10,7 +10,7 @@
 #include "core/address_text.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
-#include "host_software.hpp"
+#include "cli/host/host_software.hpp"
 #include "join.hpp"
 #include "net/addresses.hpp"
 #include "newcomer.hpp"
@@ -213,7 +213,7 @@ void create(const ContainerOptions &options, const LocalServer &server) {
     create.networks = {"all"}; // what an address of a container says changes
     create.checks_address = false;
     create_cluster(create, server);
-    control(server, "stop");
+    stop_server({server, Purpose::step}, NoLock::no_cluster);
 }
 
 void join(const ContainerOptions &options, const Endpoint &member) {
@@ -312,8 +312,7 @@ void become_member(const ContainerOptions &options, const LocalServer &server) {
     std::string said, answered;
     for (;; os::wait_a_second()) {
         try {
-            if (is_running(server))
-                control(server, "stop"); // an attempt that failed has left it
+            stop_server({server, Purpose::step}, NoLock::no_cluster); // an attempt that failed may have left it running
             if (!over_http && http_port != "0")
                 over_http = answer_checks(http_address.empty() ? asked("pg_ha.listen_addresses", "*") : http_address, http_port, greeting);
             const std::optional<Failure> objection = objection_of_volume(options, server);
@@ -338,15 +337,6 @@ void apply_settings(const ContainerOptions &options, const LocalServer &server) 
     const std::string file = server.directory + "/postgresql.auto.conf";
     if (!missing.empty())
         write_configuration(file, edit_settings(os::read_for_edit(file), missing));
-}
-
-[[noreturn]] void become_postgres(const LocalServer &server) {
-    while (::waitpid(-1, nullptr, WNOHANG) > 0) // PostgreSQL would take what others left here for its own
-        ;
-    ::unsetenv("LC_ALL");
-    const std::string program = program_directory() + "/postgres";
-    ::execl(program.c_str(), program.c_str(), "-D", server.directory.c_str(), static_cast<char *>(nullptr));
-    throw Failure("could not run \"" + program + "\": " + std::strerror(errno));
 }
 
 std::string environment(const char *name) {
@@ -412,9 +402,8 @@ int run_container(const ContainerOptions &asked) {
     check_settings(server, options.settings, member);
     take_over_lock_file(asked.directory);
     remove_socket_locks(server, options.settings);
-    for (const char *name : {"PGHOSTADDR", "PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
-        ::unsetenv(name);                                              // meant for psql in this container; the server's own connections would take them, too
-    const bool sets_up_backups = options.backups && options.self == 0; // an update replaces the first pod last
+    forget_variables({"PGHOSTADDR", "PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"}); // meant for psql in this container
+    const bool sets_up_backups = options.backups && options.self == 0;                             // an update replaces the first pod last
     if (!member && sets_up_backups)
         os::write_file(pending_setup_file(server), ""); // the server also runs while the cluster is created
     if (!member)

@@ -4,11 +4,9 @@
 #include "cli/backup/setup.hpp"
 #include "cli/cluster/unlogged_tables.hpp"
 #include "cli/host/programs.hpp"
-#include "cli/host/trial.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "driver/state_file.hpp"
-#include "host_software.hpp"
 #include "invitation.hpp"
 #include "member_router.hpp"
 #include "net/runtime.hpp"
@@ -67,6 +65,10 @@ struct Plan : FirstLogin {
     std::string targets;                 // of a recovery that is over, to be removed
     std::set<std::string> of_other_host; // to be removed as well
     std::string auto_conf;               // as it has to be
+    bool restarts = false;
+    std::optional<CheckedHost> host; // unless it is refused
+
+    bool changes() const { return !settings.empty() || !targets.empty(); }
 };
 
 // Names those in postgresql.auto.conf.  Elsewhere they are the administrator's.
@@ -82,8 +84,8 @@ std::string old_targets(const LocalServer &server) {
     return names;
 }
 
-// Everything that can be checked without a session.  Changes nothing.
-Plan make_plan(const LocalServer &server, const CreateOptions &options, bool member, Refusals &refusals) {
+// Changes nothing.  `session` is null if the server does not run.
+Plan make_plan(const LocalServer &server, const CreateOptions &options, Session *session, bool member, Refusals &refusals) {
     Plan plan;
     if (!member)
         plan.of_other_host = settings_of_other_host(server, options.settings);
@@ -108,14 +110,14 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, bool mem
     refusals.check([&] { plan.targets = old_targets(server); });
     plan.auto_conf = edit_settings(without_settings(os::read_for_edit(settings_file(server)), plan.of_other_host), plan.settings);
 
-    refusals.check([&] { try_all_settings({server.directory, server.config_file, plan.auto_conf}, settings["shared_preload_libraries"]); });
+    plan.restarts = session && !member && (plan.changes() || !has_pg_ha(*session));
+    const Purpose purpose = plan.restarts ? Purpose::create : Purpose::create_without_stop;
+    refusals.check([&] { plan.host.emplace(server, purpose, PlannedStart{options.settings, planned, plan.auto_conf}); });
     if (member)
         refusals.check([&] { check_keeps_identity(server, planned); });
     else
         refusals.check([&] { check_can_be_primary(planned); });
-    refusals.check([&] { check_needed_files(planned, server.directory); });
     refusals.check([&] { check_can_write(parent_of(plan.password_file), hint_for_state_directory); });
-    refusals.check([&] { check_log_file(server); });
     if (!plan.settings.empty() && server.exists())
         refusals.check([&] { check_can_write(settings_file(server), "Make that user the owner of the file: ALTER SYSTEM needs it, too."); });
     if (options.checks_address && (server.exists() || server.debian.empty())) // pg_createcluster chooses a port
@@ -161,10 +163,8 @@ void start_cluster(const Steps &steps, Session *session, const Plan &plan, Undo 
     const bool role_exists = session && session->value("SELECT count(*) FROM pg_catalog.pg_roles WHERE rolname = $1", {plan.role}) == "1";
     if (!steps.only_say()) {
         session->set_answer_timeout(std::chrono::minutes(10)); // so that a signal ends the wait for a lock
+        session->override_defaults(SessionUse::ddl);
         session->ask("BEGIN");
-        session->ask("SET LOCAL synchronous_commit = local"); // a standby in synchronous_standby_names may be away
-        // The site's event triggers may forbid DDL, or need their search_path.
-        session->ask("SET LOCAL session_replication_role = replica");
     }
     if (plan.is_own_role)
         steps.take(role_exists ? "set the password and the privileges of the role " + plan.role
@@ -196,23 +196,16 @@ void write_files(const Steps &steps, const LocalServer &server, const Plan &plan
     take_hba_change(steps, plan.hba, undo);
 }
 
-void check_restart(const LocalServer &server, const CreateOptions &options, Refusals &refusals) {
-    refusals.check([&] { check_command_line(server, options.settings); });
-    refusals.check([&] { check_would_start(server); });
-    if (!options.dry_run && holds_data(server))
-        ask_for_restart(server, "holds data", options.restart, refusals);
-}
-
 // People may work with a server that runs: it must not stay down because of a setting, nor be restarted twice.
-void start(const Steps &steps, const LocalServer &server, bool running, Undo &undo) {
+void start(const Steps &steps, const CheckedHost &host, bool running, Undo &undo) {
+    const LocalServer &server = host.server();
     steps.take((running ? "restart " : "start ") + server.name(), [&] {
         if (running) {
             write_out(server);
-            undo.stop_server(server);
-            undo.start_server();
+            stop_server(host, NoLock::no_cluster, {.undo = [&] { return undo.revert(); }, .ends_with_start = true});
         } else {
-            control(server, "start");
-            undo.add([&server] { control(server, "stop"); });
+            start_server(server);
+            undo.add([host] { stop_server(host, NoLock::no_cluster); });
         }
     });
 }
@@ -242,36 +235,35 @@ void wait_until_member(const LocalServer &server) {
 // Returns whether new settings wait for a restart.
 bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer &server, Undo &undo) {
     const bool running = is_running(server);
+    check_privileges(server); // most other checks would fail for the same reason
     Refusals refusals;
-    check_service(server, refusals);
     std::unique_ptr<Session> session;
     if (running)
         refusals.check([&] { session = std::make_unique<Session>(superuser_session(server)); });
     const bool member = os::exists(server.secret_file()) || (session && is_member(*session));
     if (!member)
         check_is_no_standby(server);
-    Plan plan = make_plan(server, options, member, refusals);
+    Plan plan = make_plan(server, options, session.get(), member, refusals);
     if (!server.exists()) {
         refusals.raise();
         take_new_server(steps, server, undo);
-        plan = make_plan(server, options, member, refusals);
+        plan = make_plan(server, options, session.get(), member, refusals);
     } else if (!member) {
         warn_of_what_stays(server, !options.keeps_config_local && has_configuration_outside(server));
     }
-    const bool changes = !plan.settings.empty() || !plan.targets.empty();
-    const bool restarts = session && !member && (changes || !has_pg_ha(*session));
     if (const std::string standbys = server.setting("synchronous_standby_names").value_or(""); !member && !standbys.empty())
         std::cerr << "WARNING:  pg_ha replaces synchronous_standby_names ('" << standbys << "'): commits will wait for members only\n";
     if (session && !member)
         warn_of_unlogged_tables(*session);
-    if (restarts && !options.dry_run)
+    if (plan.restarts && !options.dry_run) {
         session.reset(); // it is not one of the sessions that the restart ends
-    if (restarts)
-        check_restart(server, options, refusals);
+        if (holds_data(server))
+            ask_for_restart(server, "holds data", options.restart, refusals);
+    }
     refusals.raise();
     write_files(steps, server, plan, undo);
-    if (!running || restarts)
-        start(steps, server, running, undo);
+    if (!running || plan.restarts)
+        start(steps, *plan.host, running, undo);
     else
         steps.take("reload " + server.name(), [&] { session->value("SELECT pg_catalog.pg_reload_conf()"); });
     if (member || running)
@@ -286,7 +278,7 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         std::cout << server.name() << " is a member of a cluster already\n";
     else
         start_cluster(steps, session.get(), plan, undo);
-    return member && running && changes;
+    return member && running && plan.changes();
 }
 
 // Such a member may have to rewind, and closes its ports for that at any moment.

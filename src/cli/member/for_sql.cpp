@@ -122,7 +122,7 @@ int prepare_join(const JoinRequest &request) {
     const LocalServer &server = request.server;
     const char *variable = std::getenv("PG_HA_INVITATION");
     const std::string text = variable != nullptr ? variable : "";
-    ::unsetenv("PG_HA_INVITATION");
+    forget_variables({"PG_HA_INVITATION"});
 
     Refusals refusals;
     const std::string file = find_user_data(server.directory, request.extension_files);

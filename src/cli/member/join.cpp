@@ -10,7 +10,7 @@
 #include "core/recovery_parameters.hpp"
 #include "clone.hpp"
 #include "client/failure.hpp"
-#include "host_software.hpp"
+#include "cli/host/host_software.hpp"
 #include "invitation.hpp"
 #include "member/replacement.hpp"
 #include "member_router.hpp"
@@ -59,7 +59,8 @@ struct Join {
     HbaChange hba{};
     HbaRules clients{}; // of the source, if it has a cluster-wide configuration
     Refusals refusals{};
-    bool has_clients = false; // it is a standby that runs
+    std::optional<CheckedHost> host{}; // unless it is refused
+    bool has_clients = false;          // it is a standby that runs
 
     // Only with --unattended.
     std::vector<MemberInfo> members{};
@@ -250,10 +251,8 @@ void check_data(Join &join, NewServer &server) {
         return check_copy(server.source, join.clone, target, join.aside && !join.aside->vacated_wal_directory().empty() ? join.clone.wal_directory : "");
     }
     const bool running = is_running(join.server);
-    if (running) {
-        join.refusals.check([&] { check_command_line(join.server, join.clone.settings); });
+    if (running)
         write_out(join.server); // so that its control file shows how far it has replayed
-    }
     check_adoptable(server, running);
 }
 
@@ -284,10 +283,6 @@ NewServer check(Join &join) {
     settings[setting] = login.text();
     join.secret_file = server.secret.path;
 
-    if (!join.in_place)
-        refusals.check([&] { check_log_file(join.server); });
-    if (join.configured() && !join.in_place && is_running(join.server))
-        refusals.check([&] { check_would_start(join.server); });
     if (join.options.checks_address)
         refusals.check([&] { check_own_address(settings_of(server), join.server); });
     refusals.check([&] { check_router(join.server, join.options, settings_of(server)); });
@@ -311,17 +306,13 @@ void check_is_empty(const LocalServer &server) {
                       "If the data is not needed, stop the server, move \"" + server.directory + "\" away, and run the same command again.");
 }
 
-void make_room(const Steps &steps, const Join &join, Undo &undo) {
+void set_empty_server_aside(const Steps &steps, const Join &join, Undo &undo) {
     const LocalServer &server = join.server;
-    if (join.has_clients)
-        steps.take("stop " + server.name() + ", a standby, which keeps its data", [&] { undo.stop_server(server); });
-    else if (join.aside && is_running(server))
+    if (is_running(server))
         steps.take("stop " + server.name() + ", which is empty", [&] {
-            control(server, "stop");
-            undo.add([&server] { control(server, "start"); });
+            stop_server(*join.host, NoLock::no_cluster);
+            undo.add([&server] { start_server(server); });
         });
-    if (!join.aside)
-        return;
     steps.take("set its data directory aside", [&] {
         undo.add([&join] { join.aside->move_back(); });
         join.aside->move();
@@ -329,7 +320,7 @@ void make_room(const Steps &steps, const Join &join, Undo &undo) {
     });
 }
 
-void write_files(const Steps &steps, const Join &join, Undo &undo) {
+void write_files_and_data(const Steps &steps, const Join &join, Undo &undo) {
     steps.take("write the password of " + join.invitation.role + " to " + join.password_file, [&] {
         undo.keep_absent(parent_of(join.password_file));
         undo.keep_absent(join.secret_file);
@@ -337,29 +328,6 @@ void write_files(const Steps &steps, const Join &join, Undo &undo) {
         write_password(join.password_file, join.invitation.role, join.invitation.password);
     });
     take_hba_change(steps, join.hba, undo);
-}
-
-void plan_set_aside(Join &join) {
-    if (os::exists(join.server.directory + "/PG_VERSION") && !was_cloned(join.server) && !join.keeps_data)
-        join.aside.emplace(join.server.directory, join.options.wal_directory);
-}
-
-// Returns the replication slot that a standby has used so far.
-std::string make_member(const Steps &steps, Join &join, Undo &undo) {
-    if (!join.server.debian.empty() && !join.server.exists()) {
-        join.refusals.raise();
-        take_new_server(steps, join.server, undo);
-        plan_set_aside(join);
-    }
-    join.clone = clone_options(join);
-    join.refusals.check([&] { check(join); });
-    join.has_clients = join.keeps_data && is_running(join.server);
-    if (join.has_clients && !steps.only_say())
-        ask_for_restart(join.server, "is a standby", join.options.restart, join.refusals);
-    join.refusals.raise();
-    std::string slot = join.keeps_data ? join.server.setting("primary_slot_name").value_or("") : "";
-    make_room(steps, join, undo);
-    write_files(steps, join, undo);
     std::string what = join.keeps_data ? "install the cluster's secret" : "copy the data from " + join.options.host;
     if (join.clone.prefers_backup)
         what += ", or from a backup";
@@ -373,8 +341,47 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
             undo.keep_file(join.server.directory + "/postgresql.auto.conf");
         run_clone(join.clone);
     });
-    if (join.has_clients)
-        steps.take("start " + join.server.name(), [&] { undo.start_server(); });
+}
+
+void plan_set_aside(Join &join) {
+    if (os::exists(join.server.directory + "/PG_VERSION") && !was_cloned(join.server) && !join.keeps_data)
+        join.aside.emplace(join.server.directory, join.options.wal_directory);
+}
+
+void check_restart(Join &join, const Settings &planned) {
+    const Purpose purpose = join.keeps_data ? Purpose::join_standby : join.configured() ? Purpose::join_with_files
+                                                                                        : Purpose::join_with_copy;
+    join.refusals.check([&] { join.host.emplace(join.server, purpose, PlannedStart{planned}); });
+}
+
+// Returns the replication slot that a standby has used so far.
+std::string make_member(const Steps &steps, Join &join, Undo &undo) {
+    if (!join.server.debian.empty() && !join.server.exists()) {
+        check_restart(join, join.options.settings);
+        join.refusals.raise();
+        take_new_server(steps, join.server, undo);
+        plan_set_aside(join);
+    }
+    join.clone = clone_options(join);
+    join.refusals.check([&] { check(join); });
+    check_restart(join, join.clone.settings);
+    join.has_clients = join.keeps_data && is_running(join.server);
+    if (join.has_clients && !steps.only_say())
+        ask_for_restart(join.server, "is a standby", join.options.restart, join.refusals);
+    join.refusals.raise();
+    std::string slot = join.keeps_data ? join.server.setting("primary_slot_name").value_or("") : "";
+    if (join.aside)
+        set_empty_server_aside(steps, join, undo);
+    if (!join.has_clients) {
+        write_files_and_data(steps, join, undo);
+        return slot;
+    }
+    const auto work = [&] {
+        write_files_and_data(steps, join, undo);
+        steps.take("start " + join.server.name());
+    };
+    steps.take("stop " + join.server.name() + ", a standby, which keeps its data");
+    stop_server(*join.host, NoLock::no_cluster, {work, [&] { return undo.revert(); }, true, steps.only_say()});
     return slot;
 }
 
@@ -407,6 +414,7 @@ bool done_before(const LocalServer &server) {
                os::exists(server.secret_file());
     if (!os::exists(server.secret_file()))
         return false;
+    start_server(server); // it may still be in its recovery
     Session session(login_to_watch(server));
     if (!is_member(session))
         return false;
@@ -430,8 +438,7 @@ Invitation invitation_for(const JoinOptions &options) {
 }
 
 void start_and_wait(const LocalServer &server) {
-    if (!is_running(server))
-        control(server, "start");
+    start_server(server);
     if (!is_running(server)) // systemd does not start a unit that is active
         throw Failure("another server runs in place of " + server.name(), "Stop it, and run the same command again.");
     using Clock = std::chrono::steady_clock;
@@ -454,12 +461,12 @@ void restore_member_rules(const Steps &steps, const LocalServer &server, const J
     Undo undo;
     undo.on_failure_of([&] { take_hba_change(steps, change, undo); });
     if (!change.rules.empty() && is_running(server))
-        steps.take("reload " + server.name(), [&] { control(server, "reload"); });
+        steps.take("reload " + server.name(), [&] { reload_server(server); });
 }
 
 void start_member(const LocalServer &server, const JoinOptions &options) {
     const Steps steps(options.dry_run);
-    check_may_control(server);
+    check_has_no_other_manager(server);
     std::cout << server.name() << " is a member of a cluster already\n";
     check_router(server, options, settings_of(server));
     if (!options.unattended)
@@ -476,13 +483,13 @@ void add_member(const LocalServer &server, const JoinOptions &options, const std
     const Steps steps(options.dry_run);
     Join join{server, options, is_plain_standby(server), {}};
     join.members = members;
-    check_service(server, join.refusals);
     join.refusals.check([&] { check_is_empty(server); });
     try {
         plan_set_aside(join);
         warn_of_state(server, options.settings);
         join.invitation = invitation_for(options);
     } catch (const Failure &failure) { // the other checks need these
+        check_restart(join, options.settings);
         join.refusals.add(failure);
         join.refusals.raise();
     }
@@ -588,8 +595,9 @@ void check_join_in_place(const LocalServer &server, const JoinOptions &options, 
 
 int run_join(JoinOptions options) {
     const LocalServer server = find_local_server(options.directory);
-    if (options.unattended || !os::is_root()) // otherwise with the other checks
-        check_may_control(server);
+    check_privileges(server); // most other checks would fail for the same reason
+    if (options.unattended)   // no later attempt would pass it
+        check_has_no_other_manager(server);
     if (!options.dry_run)
         undo_interrupted_set_aside(server.directory);
     if (const auto port = is_plain_standby(server) ? port_from_environment(server) : std::nullopt) // a copy brings the source's port

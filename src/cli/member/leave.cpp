@@ -20,7 +20,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "driver/repository_file.hpp"
 #include "driver/state_echo.hpp"
-#include "host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "member_router.hpp"
 #include "member_traces.hpp"
 #include "os/files.hpp"
@@ -34,6 +34,10 @@ namespace {
 
 constexpr std::chrono::seconds removal_timeout{60};
 constexpr std::chrono::seconds recovery_timeout{60};
+
+const PlannedStart leaving_start = {.container_hint =
+                                        "Remove the container and its volume, and take it out of PG_HA_HOSTS. Then run "
+                                        "\"pg_hactl remove\" in another container."};
 
 struct LeaveOptions {
     std::string directory;
@@ -146,11 +150,6 @@ void wait_for_odd_voters(const HostMember &member) {
     });
 }
 
-void make_standby(const LocalServer &server) {
-    if (os::exists(server.directory + "/PG_VERSION"))
-        os::write_file(server.directory + "/standby.signal", "");
-}
-
 void unload_pg_ha(const LocalServer &server, const Steps &steps) {
     steps.take("remove pg_ha from shared_preload_libraries, and its replication slots", [&] {
         remove_library(server);
@@ -202,12 +201,13 @@ void announce_end_of_backups(const LocalServer &server, bool is_last) {
 }
 
 void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {
+    const CheckedHost host(server, Purpose::stop_only, leaving_start);
     const bool tells_cluster = member && !options.local_only;
+    StopPermit permit = tells_cluster ? NoLock::dry_run : NoLock::no_cluster;
     CommandLock lock("leave", [&member] { return primary_for_leaving(member.value()).session; });
     const auto check = [&] {
-        // A stopped server has no vote to lose, and may be what another command is waiting for.
-        if (tells_cluster && !options.consent.dry_run && has_postmaster(server))
-            lock.hold();
+        if (tells_cluster && !options.consent.dry_run)
+            permit = lock.hold_to_stop(server);
         if (!tells_cluster && is_acting_primary(server))
             throw Failure(server.name() + " is the primary", "Run the command without --local-only.");
         return tells_cluster ? check_cluster_can_spare(*member) : Remaining{};
@@ -231,37 +231,32 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
             Cluster cluster(server.conninfo());
             switch_over(cluster, "", options.ends_lock_holders);
         });
-    Undo undo;
-    undo.on_failure_of([&] {
-        steps.take("stop " + server.name(), [&] {
-            wait_for_recovery(server, is_primary);
-            if (is_primary) {
-                lock.hold();
-                reach_other_primary(member.value());
-                check_cluster_can_spare(member.value());
-            }
-            if (has_postmaster(server))
-                undo.stop_server(server);
-            else
-                stop_host_server(server);
-            make_standby(server);
-        });
+    steps.take("stop " + server.name(), [&] {
+        wait_for_recovery(server, is_primary);
+        if (is_primary) {
+            permit = lock.hold_to_stop(server);
+            reach_other_primary(member.value());
+            check_cluster_can_spare(member.value());
+        }
+    });
+    const auto remove = [&] {
+        if (!steps.only_say() && os::exists(server.directory + "/PG_VERSION"))
+            os::write_file(server.directory + "/standby.signal", "");
         if (tells_cluster)
             steps.take("remove " + member->name() + " from the cluster",
                        [&] { remove_from_cluster(find_host_member(server).value_or(*member)); });
-    });
+    };
+    stop_server(host, permit, {.work = remove, .undo = [] { return true; }, .is_dry_run = steps.only_say()});
     unload_pg_ha(server, steps);
     if (lock.is_held())
         wait_for_odd_voters(member.value());
 }
 
-// A site's read-only default applies again, now that pg_ha is not loaded. No standby confirms these commits.
 Session session_for_drops(const LocalServer &server, const std::string &database) {
     Conninfo conninfo = server.conninfo();
     conninfo.set("dbname", database);
     Session session(conninfo);
-    session.ask("SET synchronous_commit = local");
-    session.ask("SET session_replication_role = replica"); // the site's event triggers may fail
+    session.override_defaults(SessionUse::ddl);
     return session;
 }
 
@@ -304,6 +299,8 @@ std::vector<std::string> drop_sql_objects(const LocalServer &server) {
 // The state file alone is no proof that no other server is the primary, so the server has to be elected first.
 std::vector<std::string> dissolve_cluster(const HostMember &member, const Consent &consent) {
     const LocalServer &server = member.server;
+    const CheckedHost host(server, Purpose::dissolve, leaving_start);
+    host.print_warnings();
     std::cout << member.name() << " is the last server of its cluster. It restarts as an ordinary PostgreSQL server, "
               << "which ends its sessions.\n";
     if (member.members().size() > 1)
@@ -315,23 +312,22 @@ std::vector<std::string> dissolve_cluster(const HostMember &member, const Consen
     const Steps steps(consent.dry_run);
     if (preloads_pg_ha(server) && !is_acting_primary(server))
         steps.take("wait until " + server.name() + " is the primary", [&] {
-            if (!has_postmaster(server))
-                control(server, "start");
+            start_server(server);
             wait_and_show(server, "the server is not the primary", [](const Answer &cluster, const Answer &) {
                 return cluster.text(0, "role") == "primary" && cluster.is_true(0, "quorum");
             });
         });
-    steps.take("stop " + server.name(), [&] {
-        stop_host_server(server);
-        if (!find_host_member(server).value_or(member).is_only_data_member()) {
-            control(server, "start");
+    const auto check_is_last = [&] {
+        if (!find_host_member(server).value_or(member).is_only_data_member())
             throw Failure("another server has just joined", "Run the same command again.");
-        }
+    };
+    steps.take("stop " + server.name(), [&] {
+        stop_server(host, NoLock::no_cluster, {check_is_last, [] { return true; }});
     });
     unload_pg_ha(server, steps);
     steps.take("start " + server.name(), [&] {
         os::remove_tree(server.directory + "/standby.signal");
-        control(server, "start");
+        start_server(server);
         wait_for(server);
     });
     std::vector<std::string> kept;
@@ -365,9 +361,7 @@ void check_can_leave(const LocalServer &server, bool has_state, bool local_only)
             throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
                           "Run \"pg_hactl leave --local-only\" here, and then \"pg_hactl remove\" on a member.");
     }
-    refuse_to_stop_container(server, "Remove the container and its volume, and take it out of PG_HA_HOSTS. Then run "
-                                     "\"pg_hactl remove\" in another container.");
-    check_may_control(server);
+    check_privileges(server);
     check_can_edit_configuration(server);
 }
 

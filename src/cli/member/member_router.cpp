@@ -51,12 +51,6 @@ std::string installed_drop_in(const LocalServer &server) {
     return os::read_text(router_drop_in(server));
 }
 
-os::Ran systemctl(std::vector<std::string> arguments) {
-    const AsRoot root; // other users need a message bus, which not every host has
-    arguments.insert(arguments.begin(), "/usr/bin/systemctl");
-    return os::run(arguments, os::Echo::off);
-}
-
 void must_systemctl(const std::vector<std::string> &arguments, const std::string &unit) {
     if (const os::Ran ran = systemctl(arguments); ran.status != 0)
         throw Failure("\"systemctl " + arguments.front() + "\" failed for " + unit + ": " + os::last_lines(ran.output),

@@ -6,7 +6,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
-#include "host_software.hpp"
+#include "cli/host/host_software.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"

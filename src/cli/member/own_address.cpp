@@ -207,12 +207,13 @@ void connect_to_own_address(const LocalServer &server) {
 }
 
 Conninfo members_login_at(const LocalServer &server) {
-    ::unsetenv("PGPASSWORD");
     const ReadSetting setting = settings_of(server);
     const std::string host = is_taken_on_trust(setting) ? "" : host_to_connect_to(postgres_service, setting);
     Conninfo login(setting("pg_ha.replication_conninfo").value_or(""));
     login.set_server(host.empty() ? "localhost" : host, server.conninfo().get("port"));
     login.set("dbname", "postgres");
+    if (login.get("service").empty())
+        login.set_default("password", ""); // it overrides the caller's PGPASSWORD
     return login;
 }
 

@@ -17,7 +17,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "driver/timeline_history.hpp"
 #include "member/watermark_block.hpp"
-#include "host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "join.hpp"
 #include "cli/host/member_settings.hpp"
 #include "cli/host/programs.hpp"
@@ -195,31 +195,28 @@ void run_rejoin_helper(const HostMember &member) {
     check_outcome(member);
 }
 
-// For the steps after the stop, whose own hints do not mention it.
-void run_after_stop(const LocalServer &server, const std::function<void()> &work) {
-    try {
-        work();
-    } catch (const Failure &failure) {
-        if (has_postmaster(server))
-            throw;
-        throw Failure(failure.what(), "The server is stopped." + (failure.hint().empty() ? "" : " " + failure.hint()),
-                      failure.status(), failure.sqlstate());
-    } catch (const os::Stopped &) {
-        throw Failure("interrupted", "The server may be stopped. Run the same command again to finish the copy.");
-    }
+CheckedHost check_host_for_reinit(const LocalServer &server) {
+    CheckedHost host(
+        server, Purpose::reinit,
+        {.container_hint = "Remove the container and its volume. A new one clones the data at its start."});
+    host.print_warnings();
+    return host;
 }
 
 // The other commands see a stopped voter, so the lock does not have to last for the copy.
-ReachedPrimary stop_if_spare(const HostMember &member, const Steps &steps) {
-    CommandLock lock("reinit", [&member] { return reach_primary(member).session; });
-    if (!steps.only_say() && has_postmaster(member.server))
-        lock.hold();
+void stop_if_spare(const CheckedHost &host, const HostMember &member, const Steps &steps,
+                   const std::function<void(ReachedPrimary &)> &work, const std::function<bool()> &has_old_data) {
+    auto lock = std::make_optional<CommandLock>("reinit", [&member] { return reach_primary(member).session; });
+    const StopPermit permit = steps.only_say() ? NoLock::dry_run : lock->hold_to_stop(member.server);
     ReachedPrimary primary = reach_other_primary(member); // it may have been elected during the prompt
     check_majority_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
     if (has_postmaster(member.server) || !member.server.unit().empty())
-        steps.take("stop " + member.server.name(),
-                   [&] { run_after_stop(member.server, [&] { stop_host_server(member.server); }); });
-    return primary;
+        steps.take("stop " + member.server.name());
+    const auto unlocked_work = [&] {
+        lock.reset();
+        work(primary);
+    };
+    stop_server(host, permit, {.work = unlocked_work, .undo = has_old_data, .is_dry_run = steps.only_say()});
 }
 
 void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) {
@@ -231,29 +228,16 @@ void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) 
     run_rejoin_helper(member);
 }
 
-void start_with_old_data(const LocalServer &server) try { control(server, "start"); } catch (const Failure &failure) {
-    std::cerr << "WARNING:  " << failure.what() << "\n";
-}
-
 // The member's evidence can grow until the server has stopped, so it is checked again.
 void reclone_stopped(const HostMember &running, const Steps &steps) {
     const LocalServer &server = running.server;
-    refuse_to_stop_container(server, "Remove the container and its volume. A new one clones the data at its start.");
-    check_may_control(server);
-    const bool was_running = has_postmaster(server);
-    const ReachedPrimary primary = stop_if_spare(running, steps);
-    const auto copy = [&] {
-        try {
-            copy_from_primary(find_host_member(server).value_or(running), primary);
-        } catch (const Failure &) {
-            if (was_running && !is_under_way(read_rejoin_journal(running.state_directory)))
-                start_with_old_data(server);
-            throw;
-        }
+    const auto copy = [&](const ReachedPrimary &primary) {
+        steps.take("copy the data from " + primary.name + ", then remove the old data",
+                   [&] { copy_from_primary(find_host_member(server).value_or(running), primary); });
     };
-    steps.take("copy the data from " + primary.name + ", then remove the old data",
-               [&] { run_after_stop(server, copy); });
-    steps.take("start " + server.name(), [&] { control(server, "start"); });
+    stop_if_spare(check_host_for_reinit(server), running, steps, copy,
+                  [&] { return !is_under_way(read_rejoin_journal(running.state_directory)); });
+    steps.take("start " + server.name(), [&] { start_server(server); });
 }
 
 // What the cluster remembers of this member.
@@ -324,8 +308,7 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
     if (!password)
         throw Failure("the settings of " + member.name() + " are lost, and pg_hactl has no password for the copy",
                       "Clone the server with \"pg_hactl clone\", as when you added it.");
-    refuse_to_stop_container(server, "Remove the container and its volume. A new one clones the data at its start.");
-    check_may_control(server);
+    const CheckedHost host = check_host_for_reinit(server);
     JoinOptions join;
     join.directory = options.directory;
     join.settings = remembered_settings(member, primary);
@@ -343,14 +326,15 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
               << "\nFor other settings, --waldir or --tablespace-mapping, use \"pg_hactl join\" instead.\n";
     consent.require("Re-clone " + member.name() + "?");
     const Steps steps(consent.dry_run);
-    ReachedPrimary source = stop_if_spare(member, steps);
-    join.host = source.session.conninfo().get("host");
-    join.port = source.session.conninfo().get("port");
-    steps.take("wait until the cluster has noticed the stop", [&] { await_unreachable(member, source); });
-    if (rest)
-        steps.take("move what is left of the data directory to " + rest->place(),
-                   [&] { run_after_stop(server, [&] { rest->move(); }); });
-    steps.take("join the cluster", [&] { run_after_stop(server, [&] { run_join(join); }); });
+    const auto make_room = [&](ReachedPrimary &source) {
+        join.host = source.session.conninfo().get("host");
+        join.port = source.session.conninfo().get("port");
+        steps.take("wait until the cluster has noticed the stop", [&] { await_unreachable(member, source); });
+        if (rest)
+            steps.take("move what is left of the data directory to " + rest->place(), [&] { rest->move(); });
+    };
+    stop_if_spare(host, member, steps, make_room, [] { return false; });
+    steps.take("join the cluster", [&] { run_join(join); });
     return exit_done;
 }
 
@@ -400,7 +384,7 @@ int run_reinit(const ReinitOptions &options) {
     if (!runs && !preloads_pg_ha(server))
         throw Failure(server.name() + " does not load pg_ha", "Add it to shared_preload_libraries first.");
     if (!runs)
-        check_may_control(server);
+        check_privileges(server);
     std::cout << (resumes ? "A rewind or re-clone of " + member->name() + " is unfinished, and continues.\n"
                           : member->name() + " gets a new copy of the data from " + primary.name +
                                 ". Its sessions end, and its old data is removed when the copy is complete.\n"

@@ -9,7 +9,7 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "driver/password_file.hpp"
-#include "host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "invitation.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -333,7 +333,7 @@ int adopt_invitation(const HostMember &host, const RotateOptions &options) {
                                  [&](PasswordFile &file) { file.passwords = {invitation.password}; });
         });
     if (has_postmaster(host.server))
-        steps.take("reload " + host.server.name(), [&] { control(host.server, "reload"); });
+        steps.take("reload " + host.server.name(), [&] { reload_server(host.server); });
     return exit_done;
 }
 

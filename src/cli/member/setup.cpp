@@ -23,22 +23,9 @@ namespace pg_ha::cli {
 namespace {
 
 using Clock = std::chrono::steady_clock;
-constexpr auto start_patience = std::chrono::minutes(10); // a large server has much to recover
+constexpr auto wait_timeout = std::chrono::minutes(10); // without progress of WAL replay
 constexpr auto silence = std::chrono::seconds(5);
 constexpr auto defects_may_pass = std::chrono::seconds(3); // such as not_ready, just after a start
-
-// A line that only cannot match, such as hostssl without ssl, has an error and a type.
-constexpr const char *hba_errors =
-    "'pg_hba.conf, line ' || line_number || ': ' || error, ', ') AS found FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL";
-
-std::string errors_in(Session &server, const std::string &rows) {
-    const auto answer = server.try_ask("SELECT pg_catalog.string_agg(" + rows);
-    return answer ? answer->text(0, "found") : "";
-}
-
-bool refuses_login(const Failure &failure) {
-    return failure.sqlstate() == sqlstate::invalid_authorization || failure.sqlstate() == sqlstate::invalid_password;
-}
 
 } // namespace
 
@@ -49,34 +36,11 @@ void Steps::take(const std::string &what, const std::function<void()> &action) c
         action();
 }
 
-// Syntax errors and unknown names.  The error of a known setting may only mean that it waits for a restart.
-std::string errors_in_settings(Session &server) {
-    return errors_in(server, "sourcefile || ', line ' || sourceline || ': ' || error, ', ') AS found FROM pg_catalog.pg_file_settings"
-                             " WHERE error IS NOT NULL AND (name IS NULL OR"
-                             " pg_catalog.strpos(name, '.') = 0 AND pg_catalog.current_setting(name, true) IS NULL)");
-}
-
 std::string awaits_restart(Session &server) try {
     return server.value("SELECT pg_catalog.format('pending_restart AND name::text = ANY (%L)', pending) FROM " +
                         server.required_schema() + "ha_restart_status()");
 } catch (const Failure &) { // the extension may be missing or too old
     return "pending_restart";
-}
-
-std::string errors_in_hba(Session &server) { return errors_in(server, hba_errors); }
-
-void check_would_start(const LocalServer &server) {
-    std::optional<Session> session;
-    try {
-        session.emplace(server.conninfo());
-    } catch (const Failure &) {
-        return;
-    }
-    Refusals refusals;
-    for (const std::string &broken : {errors_in_settings(*session), errors_in_hba(*session)})
-        if (!broken.empty())
-            refusals.add(Failure(server.name() + " would not start again: " + broken, "Fix that first. Nothing has been changed."));
-    refusals.raise();
 }
 
 void ask_for_restart(const LocalServer &server, const std::string &reason, bool allowed, Refusals &refusals) {
@@ -90,20 +54,6 @@ void ask_for_restart(const LocalServer &server, const std::string &reason, bool 
     refusals.raise();
     if (!allowed)
         Consent{}.require(why + ". Restart it now?");
-}
-
-void check_command_line(const LocalServer &server, const Settings &asked) {
-    const Answer given = superuser_session(server).ask(
-        "SELECT name, reset_val, source FROM pg_catalog.pg_settings WHERE source = 'command line' AND pg_catalog.strpos(name, '.') = 0"
-        " OR source = 'environment variable' AND name = 'port'");
-    Refusals refusals;
-    for (std::size_t row = 0; row < given.rows(); row++)
-        if (const std::string name = given.text(row, "name"); !asked.contains(name) && server.setting(name) != given.text(row, "reset_val"))
-            refusals.add(Failure(server.name() + " was started with " + name +
-                                     (given.text(row, "source") == "command line" ? " on its command line" : " in its environment") +
-                                     ", which a restart by pg_hactl would lose",
-                                 "Put that setting into its configuration, or give it to pg_hactl with -c. Nothing has been changed."));
-    refusals.raise();
 }
 
 void write_out(const LocalServer &server) {
@@ -124,21 +74,13 @@ void see_to_unit(const Steps &steps, const LocalServer &server) {
         return;
     if (!comes_back(server))
         steps.take("let systemd start " + server.unit() + " again after a crash", [&] { let_come_back(server); });
-    const std::vector<Failure> problems = unit_problems(server); // of a server that is a member already
-    for (const Failure &problem : problems)
+    Refusals problems; // of a server that is a member already
+    check_unit_starts(server, problems);
+    check_start_at_boot(server, problems);
+    for (const Failure &problem : problems.all())
         std::cerr << "WARNING:  " << problem.what() << "\nHINT:  " << problem.hint() << "\n";
-    if (const std::string commands = commands_for_boot(server); !commands.empty() && problems.empty())
+    if (const std::string commands = commands_for_boot(server); !commands.empty() && problems.all().empty())
         steps.take("let systemd start " + server.unit() + " at boot: " + commands, [&] { let_start_at_boot(server); });
-}
-
-void check_service(const LocalServer &server, Refusals &refusals) {
-    refusals.check([&] { check_may_control(server); });
-    if (server.unit().empty())
-        return;
-    if (!os::is_root()) // most other checks would fail for the same reason
-        refusals.raise();
-    for (const Failure &problem : unit_problems(server))
-        refusals.add(problem);
 }
 
 void take_new_server(const Steps &steps, const LocalServer &server, Undo &undo) {
@@ -153,11 +95,6 @@ void take_new_server(const Steps &steps, const LocalServer &server, Undo &undo) 
                     os::remove_tree(server.directory);
             });
     });
-}
-
-void check_log_file(const LocalServer &server) {
-    if (server.debian.empty() && server.pgdg == 0)
-        check_can_write(server.log_file(), "pg_hactl starts the server with that log file. Create it for that user.");
 }
 
 std::set<std::string> settings_of_other_host(const LocalServer &server, const Settings &asked) {
@@ -207,21 +144,6 @@ bool is_member(Session &server) {
     return schema && server.value("SELECT role <> 'passive' FROM " + *schema + "ha_cluster") == "t";
 }
 
-Session superuser_session(const LocalServer &server) {
-    const char *hint = "pg_hactl logs in as the role that has the name of the server's user, and needs a superuser. Allow that in pg_hba.conf "
-                       "(\"local all postgres peer\"), or name a superuser and its password in PGUSER and PGPASSWORD.";
-    try {
-        Session session(server.conninfo());
-        if (session.value("SELECT pg_catalog.current_setting('is_superuser')") != "on")
-            throw Failure("role \"" + session.value("SELECT CURRENT_USER") + "\" is not a superuser", hint);
-        return session;
-    } catch (const Failure &failure) {
-        if (!refuses_login(failure))
-            throw;
-        throw Failure(failure.what(), hint, failure.status(), failure.sqlstate());
-    }
-}
-
 std::unique_ptr<Session> wait_for(const LocalServer &server) {
     std::unique_ptr<Session> session;
     const auto accepts_login = [&] {
@@ -248,10 +170,10 @@ Conninfo login_to_watch(const LocalServer &server) {
 }
 
 void wait_and_show(const LocalServer &server, const std::string &what, const Enough &enough) {
-    std::string why, said;
+    std::string why, said, replayed;
     std::optional<Conninfo> conninfo;
     const auto begun = Clock::now();
-    auto enough_since = Clock::time_point::max();
+    auto advanced = begun, enough_since = Clock::time_point::max();
     const auto is_shown = [&] {
         try {
             if (!conninfo)
@@ -266,6 +188,13 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
                     return true;
                 }
             }
+            // A standby streams only after it has replayed all WAL of the archive.
+            for (std::size_t row = 0; row < view.members.rows(); row++)
+                if (view.members.is_true(row, "is_self") && !view.members.is_true(row, "streaming") && !view.members.is_true(row, "is_primary") &&
+                    view.members.text(row, "replayed_lsn") != replayed) {
+                    replayed = view.members.text(row, "replayed_lsn");
+                    advanced = Clock::now();
+                }
             why = view.cluster.text(0, "reason");
             for (const DefectiveMember &member : defective)
                 why += "; " + member.name + " " + member.text;
@@ -275,12 +204,13 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
                               "Run \"pg_hactl status\" on another member to see whether it has joined.", failure.status());
             why = failure.what();
         }
+        if (Clock::now() > advanced + wait_timeout)
+            throw Failure(what + ": " + why, "Run \"pg_hactl doctor\" to find the cause.");
         if (why != said && Clock::now() > begun + silence)
             std::cout << "  waiting: " << (said = why) << std::endl;
         return false;
     };
-    if (!poll_until(start_patience, is_shown))
-        throw Failure(what + ": " + why, "Run \"pg_hactl doctor\" to find the cause.");
+    (void)poll_until(no_timeout, is_shown);
 }
 
 } // namespace pg_ha::cli

@@ -7,7 +7,8 @@
 #include "cli/command/refusals.hpp"
 #include "cli/output/prompt.hpp"
 #include "cli/host/hba_rules.hpp"
-#include "cli/host/member_settings.hpp"
+#include "cli/host/host_member.hpp"
+#include "cli/host/server_control.hpp"
 #include "client/session.hpp"
 #include "undo.hpp"
 
@@ -33,32 +34,23 @@ struct SetupOptions {
 class Steps {
 public:
     explicit Steps(bool only_say) : only_say_(only_say) {}
-    void take(const std::string &what, const std::function<void()> &action) const; // "restart PostgreSQL 15/main"
+    void take(
+        const std::string &what, const std::function<void()> &action = [] {}) const; // "restart PostgreSQL 15/main"
     bool only_say() const { return only_say_; }
 
 private:
     bool only_say_;
 };
 
-// That somebody has made in its files since its start.  Not every role is told.
-std::string errors_in_settings(Session &server);
-std::string errors_in_hba(Session &server);
-// Throws Failure for such an error.  Only a running server with a local login can be checked.
-void check_would_start(const LocalServer &server);
 // A condition on pg_settings. Its column pending_restart alone can be true although a restart would change nothing.
 std::string awaits_restart(Session &server);
 // Of a server that somebody may be working with, since it `holds data` or `is a standby`.  Throws Failure if not allowed.
 // It raises the `refusals` before it prompts.
 void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed, Refusals &refusals);
-// That pg_hactl can stop and start the server, and that no other manager will.
-void check_service(const LocalServer &server, Refusals &refusals);
-// Throws Failure if a restart would lose a setting that is only on the running server's command line.
-void check_command_line(const LocalServer &server, const Settings &asked);
 void write_out(const LocalServer &server);                            // a checkpoint, so that the stop is short; does nothing if the server cannot be reached
 void warn_of_state(const LocalServer &server, const Settings &asked); // if the server's vote may be lost without its data
 void see_to_unit(const Steps &steps, const LocalServer &server);
 void take_new_server(const Steps &steps, const LocalServer &server, Undo &undo); // runs initdb or pg_createcluster
-void check_log_file(const LocalServer &server);                                  // throws Failure if pg_ctl could not write it
 
 // A backup brings along the postgresql.auto.conf of the host on which it was made.  Returns the settings in it that describe that
 // other host, if its advertised address is not this host's.
@@ -74,7 +66,6 @@ void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo);
 
 bool has_pg_ha(Session &server);                              // loaded
 bool is_member(Session &server);                              // of a cluster
-Session superuser_session(const LocalServer &server);         // throws Failure
 std::unique_ptr<Session> wait_for(const LocalServer &server); // for a superuser_session(); throws Failure
 // The local login, or the members' login if the server refuses that.  Throws Failure.
 Conninfo login_to_watch(const LocalServer &server);

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Takes back the changes of a command that fails halfway. An interrupted command is left as it is, since it can be
-// repeated, unless it has stopped a server that has clients.
+// repeated. stop_server() brings back a server that has clients.
 #pragma once
-
-#include "cli/host/local_server.hpp"
 
 #include <functional>
 #include <string>
@@ -25,23 +23,16 @@ public:
     // Before a directory is made: it is removed if it does not exist now.
     void keep_absent(const std::string &path);
 
-    // Stops a server that has clients. After a failure or an interruption, it starts again once all else is undone.
-    void stop_server(const LocalServer &server);
-
-    // Starts that server with the changes, which then stay. An interruption takes effect only afterwards.
-    void start_server();
+    // Runs the actions now, as the undo of an Outage.
+    bool revert();
 
     // The changes so far will stay.
-    void commit() {
-        actions_.clear();
-        stopped_ = nullptr;
-    }
+    void commit() { actions_.clear(); }
 
 private:
     std::string run();
 
     std::vector<std::function<void()>> actions_;
-    const LocalServer *stopped_ = nullptr;
 };
 
 } // namespace pg_ha::cli

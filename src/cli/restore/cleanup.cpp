@@ -5,7 +5,7 @@
 // It must never remove anything while a restore is unfinished on any member.
 #include "cli/backup/writer.hpp"
 #include "cli/output/consent.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "client/failure.hpp"
 #include "former_settings.hpp"
 #include "member_steps.hpp"

@@ -2,7 +2,7 @@
 #include "cluster_copy.hpp"
 
 #include "cli/backup/restore_point.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "last_wal.hpp"
 #include "repetition.hpp"
 #include "restored_copy.hpp"

@@ -395,16 +395,14 @@ void ClusterRestore::start_primary() {
 void ClusterRestore::start_standby(const std::string &name) const {
     if (journal_.is_serving)
         return;
-    if (!has_postmaster(server_))
-        control(server_, "start");
+    start_server(server_);
     StepRequest follow = request(MemberStep::follow);
     follow.cluster = new_cluster_id();
     (void)take_on(name, follow);
 }
 
 void ClusterRestore::wait_for_members() const {
-    if (!has_postmaster(server_))
-        control(server_, "start");
+    start_server(server_);
     const std::vector<RestoreMember> members = included_members();
     // Some clusters can never fail over, so that is no condition for the end of the restore.
     const bool expects_failover = std::ranges::count(members, true, &RestoreMember::is_voter) >= 3;

@@ -4,7 +4,7 @@
 // transactions are those of the restored time, but the member's settings are today's.
 #pragma once
 
-#include "cli/backup/private_server.hpp"
+#include "cli/host/private_server.hpp"
 #include "cli/host/local_server.hpp"
 
 namespace pg_ha::cli {

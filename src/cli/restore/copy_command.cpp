@@ -6,7 +6,7 @@
 #include "cli/backup/second_option.hpp"
 #include "cli/backup/wal_copy.hpp"
 #include "cli/host/programs.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "last_wal.hpp"
 #include "member/control_data.hpp"
 #include "member/wal_files.hpp"

@@ -3,7 +3,8 @@
 
 #include "cli/backup/staging.hpp"
 #include "cli/host/programs.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
+#include "cli/host/server_control.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/procedure/procedure.hpp"
 #include "confirmation.hpp"
@@ -19,7 +20,7 @@ namespace pg_ha::cli {
 
 namespace {
 
-void check_is_new_host(const LocalServer &server) {
+CheckedHost check_is_new_host(const LocalServer &server) {
     if (os::exists(server.secret_file()) || find_host_member(server))
         throw Failure(server.name() + " is a member of a cluster",
                       "Omit --all-hosts-lost. If the member is beyond repair, stop it, and move its data and state "
@@ -31,7 +32,7 @@ void check_is_new_host(const LocalServer &server) {
                           server.directory + "\" away.");
     if (!server.debian.empty() && !server.exists())
         throw Failure(server.name() + " does not exist", "Create it with pg_createcluster.");
-    check_may_control(server);
+    return {server, Purpose::stop_only};
 }
 
 // pgBackRest has added a restore_command that names this run's paths.
@@ -165,7 +166,7 @@ void FirstServerRestore::install() const {
     const std::string copy = restored_copy_directory(server_);
     if (plan_) {
         finished_copy(copy, server_.directory, tablespaces_here(copy)).fill_outer_directories();
-        stop_host_server(server_);
+        stop_server(check_is_new_host(server_), NoLock::no_cluster);
         check_is_new_host(server_);
         set_new_server_aside(server_.directory);
     }

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cli/backup/repository.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "journal.hpp"
 
 namespace pg_ha::cli {

@@ -2,9 +2,8 @@
 #include "member_checks.hpp"
 
 #include "cli/host/programs.hpp"
-#include "cli/member/host_software.hpp"
+#include "cli/host/restart_checks.hpp"
 #include "cli/member/server_settings.hpp"
-#include "cli/member/setup.hpp"
 #include "cli/output/table.hpp"
 #include "client/failure.hpp"
 #include "former_settings.hpp"
@@ -71,15 +70,11 @@ void check_has_no_rival(const LocalServer &server, const StepRequest &request) {
         throw unfinished_restore(journal.leader);
 }
 
-// A running server may have lost a library or a certificate, or have a mistake in a file that it has not read again.
-void check_can_start(const HostMember &member) {
+void check_has_settings(const HostMember &member) {
     const LocalServer &server = member.server;
     if (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name())
         throw Failure("the configuration files of " + server.name() + " lack the member's settings",
                       "Repair them, or leave the member out with --without.");
-    check_needed_files([&server](const std::string &name) { return server.setting(name); }, server.directory);
-    check_would_start(server);
-    check_log_file(server);
 }
 
 void check_outer_directories(const LocalServer &server, const StepRequest &request) {
@@ -130,10 +125,9 @@ Repository member_repository(const LocalServer &server, const std::string &state
 
 StepReply check_member(const LocalServer &server, const StepRequest &request) {
     const HostMember member = requested_member(server, request);
-    refuse_to_stop_container(server, "Follow docs/manual-restore.md instead.");
     check_has_no_rival(server, request);
-    check_may_control(server);
-    check_can_start(member);
+    const CheckedHost host(server, Purpose::restore, {.container_hint = "Follow docs/manual-restore.md instead."});
+    check_has_settings(member);
     check_outer_directories(server, request);
     check_can_swap(server.directory);
     check_has_no_stale_tablespace(server.directory);
@@ -144,6 +138,7 @@ StepReply check_member(const LocalServer &server, const StepRequest &request) {
     StepReply reply = {.cluster = former_cluster(member),
                        .config = former_config(server),
                        .archive_problem = last_wal_problem(repository, server.directory)};
+    reply.warnings = host.warnings();
     for (const auto &[name, directory] : outer_directories(server.directory))
         if (keeps_data_inside(directory))
             reply.warnings.push_back("the old content of \"" + directory +

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "cli/backup/repository.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "step_request.hpp"
 
 namespace pg_ha::cli {

@@ -2,7 +2,7 @@
 #include "member_steps.hpp"
 
 #include "cli/host/programs.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/output/progress.hpp"
@@ -16,7 +16,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstdlib>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -43,7 +42,7 @@ MemberJournal claim_member(const LocalServer &server, const StepRequest &request
 StepReply retire_member(const LocalServer &server, const StepRequest &request) {
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
-        stop_host_server(server);
+        stop_server({server, Purpose::step}, NoLock::procedure);
         if (os::exists(server.directory + "/pg_wal")) { // nothing has moved, and the claim may be old
             journal.outer = outer_directories(server.directory);
             write_journal(server, journal);
@@ -100,12 +99,11 @@ void copy_from_leader(const LocalServer &server, const MemberJournal &journal, c
         tablespaces.push_back({oid, found.text(row, "location")});
         copy.outer[oid] = tablespace_directory(server.directory, journal.outer, oid);
     }
-    BaseBackup backup = {program_directory(), for_command_line(login.text())};
+    BaseBackup backup = {program_directory(), for_command_line("-d", login.text())};
     copy.stage(backup, tablespaces);
     ProgressDisplay display(false);
     const auto hear = [&display](const std::string &line) { return display.hear(line); };
     const os::Ran ran = take_base_backup(backup, os::Echo::off, hear);
-    ::unsetenv("PGPASSWORD"); // a server that inherited it would ignore its password file
     display.end();
     if (ran.status != 0)
         throw Failure("pg_basebackup has failed: " + os::last_lines(ran.output));
@@ -149,8 +147,7 @@ void follow_leader(const LocalServer &server, const StepRequest &request) {
         os::write_file(server.directory + "/standby.signal", "");
         install_member_data(server, cloned_copy_directory(server));
     }
-    if (!has_postmaster(server))
-        control(server, "start");
+    start_server(server);
 }
 
 StepReply list_member_old_data(const LocalServer &server, const StepRequest &request) {

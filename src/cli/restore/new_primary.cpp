@@ -52,13 +52,10 @@ void start_new_primary(const LocalServer &server) {
             os::move(secret_file, old_secret_file(secret_file));
         install_member_data(server, restored_copy_directory(server));
     }
-    if (!has_postmaster(server))
-        control(server, "start");
+    start_server(server);
     const std::unique_ptr<Session> session = wait_for(server);
     if (!is_member(*session)) {
-        session->ask("SET synchronous_commit = local"); // the files may set synchronous_standby_names
-        // The site's event triggers may forbid DDL, or need their search_path. Some fire for a replica too.
-        session->ask("SET session_replication_role = replica");
+        session->override_defaults(SessionUse::ddl);
         if (session->value("SELECT installed_version = default_version FROM pg_catalog.pg_available_extensions"
                            " WHERE name = 'pg_ha'") != "t")
             session->ask("ALTER EXTENSION pg_ha UPDATE");

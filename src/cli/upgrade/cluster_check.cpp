@@ -2,7 +2,7 @@
 #include "cluster_check.hpp"
 
 #include "cli/backup/primary_host.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/procedure/procedure.hpp"
 #include "client/wait.hpp"

@@ -83,7 +83,7 @@ private:
     UpgradeJournal journal_;
     UpgradePlan plan_;
     std::unique_ptr<UpgradeHosts> hosts_;
-    std::unique_ptr<NewCluster> new_cluster_;
+    mutable std::unique_ptr<NewCluster> new_cluster_;
     std::vector<PlannerStatistics> statistics_;
     std::string role_defaults_;
     Refusals obstacles_;
@@ -350,7 +350,8 @@ void ClusterUpgrade::convert(const std::string &name) const {
         hosts_->take(name, UpgradeStep::stop_old);
         return;
     }
-    new_cluster_->upgrade();
+    const std::unique_ptr<NewCluster> cluster = std::move(new_cluster_); // it removes its socket before a rollback
+    cluster->upgrade();
     UpgradeHost own = host();
     own.journal.plan = plan_;
     pack_new_version(own, shutdown_time_);

@@ -2,7 +2,8 @@
 #include "debian_move.hpp"
 
 #include "cli/host/account.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
+#include "cli/host/server_control.hpp"
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
 #include "member/replacement.hpp"
@@ -128,10 +129,7 @@ LocalServer find_renamed_server(const std::string &directory) {
     for (const std::string &version : os::entries(debian_settings))
         if (const std::string other = version + "/" + name_in(cluster); os::exists(config_file_of(other)))
             namesakes.push_back(other);
-    if (namesakes.size() != 1)
-        return find_local_server(directory);
-    ::setenv("PGCLUSTER", namesakes.front().c_str(), 1);
-    return find_local_server("");
+    return namesakes.size() == 1 ? debian_server(namesakes.front()) : find_local_server(directory);
 }
 
 std::string versionless_path(const LocalServer &server) {
@@ -203,7 +201,7 @@ bool check_can_rename(const LocalServer &from, const LocalServer &to) {
 void drop_empty_cluster(const LocalServer &from, const LocalServer &to) {
     if (!check_can_rename(from, to))
         return;
-    stop_host_server(existing_cluster(to));
+    stop_server({existing_cluster(to), Purpose::step}, NoLock::no_cluster);
     remove_new_server(existing_cluster(to));
 }
 
@@ -225,8 +223,7 @@ void rename_cluster(const LocalServer &from, const LocalServer &to) {
         os::sync_directory(parent_of(from.config_file));
     }
     os::remove_tree(parent_of(from.config_file));
-    const AsRoot root;
-    if (!from.unit().empty() && os::run({"/usr/bin/systemctl", "daemon-reload"}, os::Echo::off).status != 0)
+    if (!from.unit().empty() && systemctl({"daemon-reload"}).status != 0)
         throw Failure("systemd did not reload its units");
 }
 

@@ -5,8 +5,7 @@
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/trial.hpp"
-#include "cli/member/host_member.hpp"
-#include "cli/member/host_software.hpp"
+#include "cli/host/host_member.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/output/table.hpp"
 #include "core/version.hpp"
@@ -105,9 +104,10 @@ void check_installation(const Installation &installation, unsigned major) {
     const std::string version = std::to_string(major);
     const std::string hint = "Install PostgreSQL " + version + " with pg_ha " + library_version +
                              " on this host (postgresql-" + version + "-pg-ha)";
-    for (const char *name : {"postgres", "pg_upgrade", "pg_hactl"})
-        if (!os::exists(installation.program(name)))
-            throw Failure("\"" + installation.program(name) + "\" does not exist", hint + ", or check --new-bindir.");
+    for (const char *name : {"/postgres", "/pg_upgrade", "/pg_hactl"})
+        if (!os::exists(installation.directory + name))
+            throw Failure("\"" + installation.directory + name + "\" does not exist",
+                          hint + ", or check --new-bindir.");
     if (static_cast<unsigned>(installation.version() / 10000) != major)
         throw Failure("\"" + installation.directory + "\" does not have PostgreSQL " + version,
                       "Check --to and --new-bindir.");
@@ -117,12 +117,7 @@ void check_installation(const Installation &installation, unsigned major) {
 }
 
 void check_running_server(const LocalServer &server, bool is_primary, Refusals &obstacles) {
-    obstacles.check([&] { refuse_to_stop_container(server, manual_upgrade_hint); });
-    obstacles.check([&] { check_may_control(server); });
-    obstacles.check([&] { check_log_file(server); });
-    obstacles.check([&] { check_would_start(server); });
-    obstacles.check([&] { check_command_line(server, {}); });
-    obstacles.check([&] { check_needed_files(settings_of(server), server.directory); });
+    obstacles.check([&] { CheckedHost(server, Purpose::upgrade, {.container_hint = manual_upgrade_hint}); });
     Session session = upgrade_session(server);
     if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(" +
                       awaits_restart(session) + ") FROM pg_settings") != "t")
@@ -291,7 +286,7 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
               UpgradeReply &reply, Refusals &obstacles) {
     const LocalServer server = host.old_server();
     const auto start = std::chrono::steady_clock::now();
-    const NewCluster trial(host, directory);
+    NewCluster trial(host, directory);
     TrialTimes times = {.initdb = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count()};
     std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
                                           "/PG_VERSION",
@@ -303,9 +298,9 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
     if (is_primary)
         comparison.emplace(server, trial);
     trial.stop();
-    const std::string hba_option = "-c hba_file=" + shell_word(server.setting("hba_file").value_or(""));
+    const std::string hba_option = "--hba_file=" + server.setting("hba_file").value_or("");
     times.restart = seconds_of([&] {
-        obstacles.check([&] { trial.start(hba_option); });
+        obstacles.check([&] { trial.start({hba_option}); });
         trial.stop();
     });
     if (is_primary)

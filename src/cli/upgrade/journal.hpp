@@ -226,7 +226,7 @@ struct UpgradeReply {
     std::vector<UpgradeLoss> losses{};
     std::vector<UpgradeObstacle> obstacles{};
 
-    // Of inspect. check_rollback reports only has_admitted.
+    // Of inspect. check_rollback reports only has_admitted, and notes.
     std::vector<std::string> kept_data{};
     bool has_admitted = false;
     bool is_unfinished = false;

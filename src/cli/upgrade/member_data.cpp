@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_data.hpp"
 
-#include "cli/member/host_member.hpp"
+#include "cli/backup/scratch.hpp"
+#include "cli/host/host_member.hpp"
+#include "cli/host/server_control.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "debian_move.hpp"
@@ -38,11 +40,6 @@ void clear_marks(const LocalServer &server, std::initializer_list<const char *> 
         for (const char *suffix : {"", ".partial"})
             os::remove_tree(server.directory + "/" + name + suffix);
     os::sync_directory(server.directory);
-}
-
-void start_if_down(const LocalServer &server) {
-    if (!has_postmaster(server))
-        control(server, "start");
 }
 
 // The member keeps its identity and its votes, because its data has every commit that it has confirmed. A new standby
@@ -120,23 +117,17 @@ void check_no_rejoin(const UpgradeHost &host) {
 
 // Only a start reads the login rules and loads the libraries, which may have changed since the upgrade.
 void check_old_version_starts(const UpgradeHost &host) {
-    const Installation old = host.old_server().installation;
-    const std::string data = host.path("trial");
-    std::string options = "-b -k . -c listen_addresses= -c max_worker_processes=0 -c fsync=off";
-    for (const std::string name : {"hba_file", "shared_preload_libraries", "dynamic_library_path"})
-        options += " -c " + name + "=" + shell_word(host.new_server().setting(name).value_or(""));
-    stop_in_directory(old, data, "immediate"); // of a command that was killed
-    os::remove_tree(data);
-    run_or_fail(without_client_variables({old.program("initdb"), "--no-sync", "--no-locale", "--wal-segsize=1", data}),
-                "initdb has failed");
-    const auto start = {old.program("pg_ctl"), "-D" + data, "-l" + data + "/log", "-o" + options, std::string("start")};
-    const bool starts = os::run(without_client_variables(start), os::Echo::off).status == 0;
-    const std::string log = os::read_text(data + "/log");
-    stop_in_directory(old, data, "immediate");
-    os::remove_tree(data);
-    if (!starts)
-        throw Failure("the old version would not start:\n" + os::last_lines(log),
-                      "Remove the login rule or the library that the log names, or install that library.");
+    Scratch scratch(host.path("old_version_trial"), host.old_server().installation);
+    scratch.clear(); // of a command that was killed
+    ServerSettings settings = {{"fsync", "off"}};
+    for (const char *name : {"hba_file", "shared_preload_libraries", "dynamic_library_path"})
+        settings[name] = host.new_server().setting(name).value_or("");
+    scratch.server().run_initdb({"--wal-segsize=1"});
+    scratch.server().configure(settings);
+    scratch.server().start({"-b"});
+    scratch.server().wait_until_ready(
+        "the old version would not start",
+        "Remove the login rule or the library that the log names, or install that library.");
 }
 
 } // namespace
@@ -159,7 +150,7 @@ void stop_old_version(UpgradeHost &host, bool is_primary) {
     host.enter(UpgradePhase::stopping);
     os::remove_tree(server.directory + "/" + upgrade_sessions_file);
     set_mark(server, upgrade_stop_file);
-    control(server, "stop");
+    stop_server({server, Purpose::step}, NoLock::procedure);
     if (outer_directories(server.directory) != host.journal.outer)
         throw Failure("a tablespace was created or dropped during the upgrade");
     if (!is_primary)
@@ -224,7 +215,7 @@ void admit_clients(UpgradeHost &host) {
     host.journal.has_admitted = true;
     host.store();
     clear_marks(host.new_server(), {upgrade_hold_file, upgrade_notice_file});
-    start_if_down(host.new_server());
+    start_server(host.new_server());
 }
 
 // A member that has missed the admission still replays the clients' WAL.
@@ -314,7 +305,7 @@ void stop_new_version(UpgradeHost &host) {
             continue;
         set_mark(server, upgrade_stop_file);
         if (!server.unit().empty())
-            stop_host_server(server);
+            stop_server({server, Purpose::step}, NoLock::procedure);
         stop_in_directory(server.installation, server.directory, "fast");
     }
     stop_in_directory({host.journal.new_bindir}, host.new_data().place, "immediate");
@@ -348,7 +339,7 @@ void return_to_old_version(UpgradeHost &host) {
     if (phase == installed)
         throw Failure("the new version has not been stopped");
     clear_marks(server, {upgrade_stop_file});
-    start_if_down(server);
+    start_server(server);
 }
 
 // Commits of clients are in the new version's data, so that stays until a cleanup.

@@ -4,6 +4,7 @@
 // upgrade. Its server reads none of the member's files, and listens only on a private socket.
 #pragma once
 
+#include "cli/host/private_server.hpp"
 #include "upgrade_host.hpp"
 
 namespace pg_ha::cli {
@@ -25,22 +26,22 @@ public:
     // After its clean shutdown. Flushes nothing.
     void upgrade() const;
 
-    // In binary upgrade mode, with further options for a shell.
-    void start(const std::string &options = "") const;
-    void stop() const;
+    // In binary upgrade mode, with further options.
+    void start(std::vector<std::string> options = {});
+    void stop() { server_.stop(); }
     [[nodiscard]] Conninfo conninfo(const std::string &database) const;
-    [[nodiscard]] std::string program(const char *name) const { return installation_.program(name); }
+    [[nodiscard]] const Installation &installation() const { return installation_; }
     [[nodiscard]] const std::string &directory() const { return directory_; }
 
 private:
-    [[nodiscard]] std::string server_options(const std::string &data) const;
+    [[nodiscard]] std::vector<std::string> server_options(const std::string &data) const;
     void run_pg_upgrade(const std::vector<std::string> &options) const;
 
     LocalServer old_;
     Installation installation_;
     std::string directory_;
+    PrivateServer server_;
     std::string superuser_;
-    std::string sockets_;
     std::uint64_t worker_slots_ = 0;
 };
 

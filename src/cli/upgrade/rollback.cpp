@@ -2,7 +2,7 @@
 #include "rollback.hpp"
 
 #include "cli/cluster/command_lock.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
 #include "cli/procedure/procedure.hpp"
 #include "client/conninfo.hpp"
 #include "cluster_check.hpp"
@@ -61,8 +61,12 @@ std::vector<ProcedureStep> Rollback::open() {
                       "None has begun here, or its old data has been removed.");
     hosts_ = std::make_unique<UpgradeHosts>(server_, host_.journal.member, options_, plan());
     const std::vector<std::string> &all = hosts_->names();
-    for (const std::string &name : all)
-        loses_commits_ = hosts_->take(name, check_rollback).has_admitted || loses_commits_;
+    for (const std::string &name : all) {
+        const UpgradeReply reply = hosts_->take(name, check_rollback);
+        loses_commits_ = reply.has_admitted || loses_commits_;
+        for (const std::string &note : reply.notes)
+            warn(std::string(name).append(": ").append(note));
+    }
 
     std::vector<Step> steps;
     const auto add = [&steps](const char *name, const std::string &text, const std::vector<std::string> &hosts,

@@ -94,22 +94,20 @@ struct TrialRestore {
     Refusals &obstacles;
     std::string file = trial.directory() + "/schema";
 
-    void dump(const char *program, const std::string &database, std::vector<std::string> command) const;
+    void dump(const char *program, const std::string &database, std::vector<std::string> options) const;
     void restore_roles() const;
-    [[nodiscard]] os::Ran run_pg_restore(const std::string &database, std::vector<std::string> command) const;
+    [[nodiscard]] os::Ran run_pg_restore(const std::string &database, std::vector<std::string> options) const;
     [[nodiscard]] ObjectAddresses functions_without_library(const std::string &database) const;
     [[nodiscard]] ObjectAddresses restore_database(const std::string &database) const;
     [[nodiscard]] ObjectAddresses restore_rest(const std::string &database, os::Ran ran) const;
 };
 
-void TrialRestore::dump(const char *program, const std::string &database, std::vector<std::string> command) const {
+void TrialRestore::dump(const char *program, const std::string &database, std::vector<std::string> options) const {
     Conninfo source = upgrade_conninfo(old, database);
     source.set("user", trial.conninfo(database).get("user"));
-    command.insert(command.begin(), {"/usr/bin/env", "-u", "PGCLIENTENCODING", trial.program(program),
-                                     "--binary-upgrade", "--quote-all-identifiers"});
-    command.insert(command.end(), {"--no-tablespaces", "--no-sync", "--lock-wait-timeout=60000", "-w", "-d",
-                                   source.text(), "-f", file});
-    const os::Ran ran = os::run(command, os::Echo::off);
+    options.insert(options.end(), {"--binary-upgrade", "--quote-all-identifiers", "--no-tablespaces", "--no-sync",
+                                   "--lock-wait-timeout=60000", "-w", "-d", source.text(), "-f", file});
+    const os::Ran ran = os::run(trial.installation().command(Child::client, program, options), os::Echo::off);
     if (ran.status == 0)
         return;
     std::string hint = "Remove that cause, and try again. A statement timeout means that a table stayed locked, and "
@@ -125,10 +123,11 @@ void TrialRestore::dump(const char *program, const std::string &database, std::v
 // password.
 void TrialRestore::restore_roles() const {
     dump("pg_dumpall", "postgres", {"--globals-only"});
-    const std::string output = run_or_fail(
-        without_client_variables({trial.program("psql"), "-Xq", "-o/dev/null", "-cSET client_min_messages = error",
-                                  "-f", file, trial.conninfo("postgres").text()}),
-        "the new version cannot restore the roles", unrestorable_hint);
+    const std::string output =
+        run_or_fail(trial.installation().command(Child::private_server, "psql",
+                                                 {"-Xq", "-o/dev/null", "-cSET client_min_messages = error", "-f", file,
+                                                  trial.conninfo("postgres").text()}),
+                    "the new version cannot restore the roles", unrestorable_hint);
     const std::vector<std::string> script = lines_in(os::read_whole_file(file));
     const std::string marker = "/schema:";
     for (const std::string &line : lines_in(output))
@@ -141,10 +140,10 @@ void TrialRestore::restore_roles() const {
         }
 }
 
-os::Ran TrialRestore::run_pg_restore(const std::string &database, std::vector<std::string> command) const {
-    command.insert(command.begin(), {trial.program("pg_restore"), "--exit-on-error", "--verbose", "--no-tablespaces"});
-    command.insert(command.end(), {"-d", trial.conninfo(database).text(), file});
-    return os::run(without_client_variables(command), os::Echo::off);
+os::Ran TrialRestore::run_pg_restore(const std::string &database, std::vector<std::string> options) const {
+    options.insert(options.end(),
+                   {"--exit-on-error", "--verbose", "--no-tablespaces", "-d", trial.conninfo(database).text(), file});
+    return os::run(trial.installation().command(Child::private_server, "pg_restore", options), os::Echo::off);
 }
 
 ObjectAddresses TrialRestore::functions_without_library(const std::string &database) const {
@@ -169,8 +168,9 @@ ObjectAddresses TrialRestore::restore_database(const std::string &database) cons
 // Each error needs a new session, because the next object would get the OIDs that were reserved for the failed one.
 ObjectAddresses TrialRestore::restore_rest(const std::string &database, os::Ran ran) const {
     const std::string what = "the new version cannot restore the schema of database \"" + database + "\"";
-    std::vector<DumpEntry> entries =
-        parse_dump_entries(run_or_fail({trial.program("pg_restore"), "--list", "--verbose", "--create", file}, what));
+    std::vector<DumpEntry> entries = parse_dump_entries(run_or_fail(
+        trial.installation().command(Child::private_server, "pg_restore", {"--list", "--verbose", "--create", file}),
+        what));
     const ObjectAddresses reported = functions_without_library(database);
     ObjectAddresses omitted;
     std::set<std::string> omitted_ids;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "upgrade_host.hpp"
 
-#include "cli/member/setup.hpp"
+#include "cli/host/host_member.hpp"
 #include "client/failure.hpp"
 #include "debian_move.hpp"
 #include "member/upgrade_marks.hpp"
@@ -63,14 +63,12 @@ LocalServer UpgradeHost::server() const {
     return journal.phase == UpgradePhase::installed ? new_server() : old_server();
 }
 
-bool has_login_triggers(const std::string &data) { return number(os::read_text(data + "/PG_VERSION")) >= 17; }
-
 Conninfo upgrade_conninfo(const LocalServer &server, const std::string &database) {
     Conninfo conninfo = server.conninfo();
     conninfo.set("dbname", database);
     conninfo.set("application_name", upgrade_application_name);
     conninfo.set("options",
-                 dump_options + std::string(has_login_triggers(server.directory) ? " -c event_triggers=off" : ""));
+                 startup_options(SessionUse::dump, static_cast<int>(major_version_of(server.directory)) * 10000));
     return conninfo;
 }
 
@@ -112,38 +110,15 @@ std::string cause_in(const std::string &output) {
     return rest.substr(0, std::min(rest.rfind('\n', cause_bytes_max), cause_bytes_max));
 }
 
-std::string run_or_fail(const std::vector<std::string> &command, const std::string &what, const std::string &hint) {
-    const os::Ran ran = os::run(command, os::Echo::off);
-    if (ran.status != 0)
-        throw Failure(what + ":\n" + os::last_lines(ran.output), hint);
-    return ran.output;
-}
-
 std::string run_hactl(const Installation &installation, const LocalServer &server,
                       const std::vector<std::string> &arguments) {
-    std::vector<std::string> command = {installation.program("pg_hactl")};
-    command.insert(command.end(), arguments.begin(), arguments.end());
+    os::Command command = {installation.program("pg_hactl")};
+    command.add(arguments);
     if (server.debian.empty())
-        command.insert(command.end(), {"-D", server.directory});
+        command.add({"-D", server.directory});
     else
-        command.insert(command.begin(), {"/usr/bin/env", "PGCLUSTER=" + server.debian});
+        command.environment["PGCLUSTER"] = server.debian;
     return run_or_fail(command, "\"pg_hactl " + arguments.front() + "\" has failed");
-}
-
-// After a reboot, the process ID in the lock file may belong to another program.
-void stop_in_directory(const Installation &installation, const std::string &data, const char *mode) {
-    const auto runs = [&data] {
-        const std::uint64_t pid = number(os::read_text(data + "/postmaster.pid"));
-        return pid != 0 &&
-               os::run({"/usr/bin/test", "/proc/" + std::to_string(pid) + "/cwd", "-ef", data}, os::Echo::off).status ==
-                   0;
-    };
-    if (!runs())
-        return;
-    const os::Ran ran =
-        os::run({installation.program("pg_ctl"), "-D", data, "-m", mode, "-t", "3600", "stop"}, os::Echo::off);
-    if (runs())
-        throw Failure("could not stop the server in \"" + data + "\": " + os::last_lines(ran.output));
 }
 
 } // namespace pg_ha::cli

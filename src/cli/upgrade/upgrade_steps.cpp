@@ -2,7 +2,8 @@
 #include "upgrade_steps.hpp"
 
 #include "cli/backup/pgbackrest.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/host/host_member.hpp"
+#include "cli/host/restart_checks.hpp"
 #include "client/wait.hpp"
 #include "debian_move.hpp"
 #include "driver/password_file.hpp"
@@ -201,9 +202,9 @@ UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &
     if (host.journal.member != request.member)
         throw Failure("the command has reached \"" + host.journal.member + "\" instead", wrong_member_hint);
     if (request.kind == check_rollback) {
-        check_may_control(host.server());
+        const CheckedHost checked(host.server(), Purpose::rollback);
         check_old_version(host);
-        return {.has_admitted = has_used_new_version(host)};
+        return {.notes = checked.warnings(), .has_admitted = has_used_new_version(host)};
     }
     if (request.kind == inspect)
         return inspect_member(host);

@@ -3,6 +3,7 @@
 
 #include "driver/conninfo_value.hpp"
 #include "driver/password_file.hpp"
+#include "driver/session_settings.hpp"
 #include "shared/guc.hpp"
 #include "shared/member_conninfo.hpp"
 #include "store.hpp"
@@ -18,16 +19,6 @@ namespace pg_ha::config {
 
 namespace {
 
-// A site's defaults for sessions must not change the result.
-std::string peer_options() {
-    std::string options = "-c statement_timeout=0 -c lock_timeout=0 -c idle_session_timeout=0 -c exit_on_error=off "
-                          "-c client_min_messages=error -c default_transaction_isolation=read\\ committed "
-                          "-c search_path=pg_catalog";
-    if (setting_named("transaction_timeout") != nullptr) // since PostgreSQL 17
-        options += " -c transaction_timeout=0";
-    return options;
-}
-
 class Call {
 public:
     Call(const MemberRow &member, const std::string &sql, const char *request, const std::string &payload)
@@ -36,7 +27,7 @@ public:
                     " port=" + std::to_string(member.postgres_port) + " dbname=" + home_database +
                     " application_name=" + peer_application_name +
                     " target_session_attrs=any client_encoding=" + GetDatabaseEncodingName() +
-                    " options=" + quote_conninfo(peer_options());
+                    " options=" + quote_conninfo(startup_options(SessionUse::peer, PG_VERSION_NUM));
         start(conninfo_);
     }
 

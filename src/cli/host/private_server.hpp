@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A PostgreSQL server on restored data that reads none of the restored configuration. It must never archive, run a
-// background worker, or listen anywhere but on a Unix socket in a directory of mode 0700.
+// A PostgreSQL server for restored data or for a trial, which reads none of a member's configuration. It must never
+// archive, run a background worker, or listen anywhere but on a Unix socket in a directory of mode 0700.
 #pragma once
 
 #include "client/conninfo.hpp"
+#include "programs.hpp"
 
 #include <map>
 #include <string>
@@ -19,7 +20,7 @@ using ServerSettings = std::map<std::string, std::string>;
 class PrivateServer {
 public:
     // `directory` gets the configuration, the log and the socket. It must not be inside `data_directory`.
-    PrivateServer(std::string directory, std::string data_directory);
+    PrivateServer(std::string directory, std::string data_directory, Installation installation = {});
     ~PrivateServer(); // ends a server that start() has started
     PrivateServer(const PrivateServer &) = delete;
     PrivateServer &operator=(const PrivateServer &) = delete;
@@ -31,6 +32,14 @@ public:
     [[nodiscard]] std::string log_file() const { return directory_ + "/server.log"; }
     [[nodiscard]] std::string end_of_log() const;
     [[nodiscard]] Conninfo conninfo(const std::string &user, const std::string &database) const;
+    [[nodiscard]] std::string socket_directory() const; // configure() creates it
+
+    // A program of the server's installation, for its files or its socket.
+    [[nodiscard]] os::Command command(const std::string &program, std::vector<std::string> arguments) const {
+        return installation_.command(Child::private_server, program, std::move(arguments));
+    }
+
+    void run_initdb(std::vector<std::string> options) const; // flushes nothing
 
     // Adopts the limits that the WAL replayed so far requires. Returns true if one has risen.
     bool raise_limits();
@@ -44,10 +53,12 @@ public:
     // Undoes the latter, for data that is to become a real server again.
     void restore_auto_conf();
 
-    void start(); // returns at once; the server ends when this process does
+    // Returns at once. The server ends when this thread does.
+    void start(const std::vector<std::string> &options = {}, const os::Environment &environment = {});
     [[nodiscard]] bool is_running();
     [[nodiscard]] bool is_ready() const; // recovery has ended
-    void wait_until_ready();
+    void wait_until_ready(const std::string &error = "the restored server does not start",
+                          const std::string &hint = "");
     void stop(); // cleanly
 
     void start_detached(); // returns when it is ready; the server outlives this process
@@ -65,13 +76,13 @@ public:
 
 private:
     [[nodiscard]] std::string config_file() const { return directory_ + "/postgresql.conf"; }
-    [[nodiscard]] std::string socket_directory() const;
-    [[nodiscard]] std::vector<std::string> server_arguments() const;
+    [[nodiscard]] os::Command server_command(std::vector<std::string> options) const;
     void make_socket_directory();
-    void launch(bool is_detached);
+    void launch(const os::Command &command, bool is_detached);
 
     std::string directory_;
     std::string data_directory_;
+    Installation installation_;
     ServerSettings limits_;
     std::string libraries_;
     pid_t child_ = 0;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "host_member.hpp"
 
-#include "cli/host/libraries.hpp"
-#include "cli/host/reach.hpp"
+#include "libraries.hpp"
+#include "reach.hpp"
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
 #include "client/wait.hpp"
@@ -162,20 +162,24 @@ bool preloads_pg_ha(const LocalServer &server) {
 
 bool has_postmaster(const LocalServer &server) { return member_runs(server.directory) || is_running(server); }
 
-void refuse_to_stop_container(const LocalServer &server, const std::string &hint) {
-    const bool is_first_process = os::read_text(server.directory + "/postmaster.pid").starts_with("1\n");
-    if ((is_first_process || os::exists(server.directory + ".lock")) && has_postmaster(server))
-        throw Failure("this command would stop the server, and with it the container", hint);
+bool refuses_login(const Failure &failure) {
+    return failure.sqlstate() == sqlstate::invalid_authorization || failure.sqlstate() == sqlstate::invalid_password;
 }
 
-void stop_host_server(const LocalServer &server) {
-    if (!has_postmaster(server) && server.unit().empty())
-        return;
+Session superuser_session(const LocalServer &server) {
+    const char *hint =
+        "pg_hactl logs in as the role that has the name of the server's user, and needs a superuser. "
+        "Allow that in pg_hba.conf (\"local all postgres peer\"), or name a superuser and its password in "
+        "PGUSER and PGPASSWORD.";
     try {
-        control(server, "stop");
-    } catch (const Failure &) {
-        if (has_postmaster(server))
+        Session session(server.conninfo());
+        if (session.value("SELECT pg_catalog.current_setting('is_superuser')") != "on")
+            throw Failure("role \"" + session.value("SELECT CURRENT_USER") + "\" is not a superuser", hint);
+        return session;
+    } catch (const Failure &failure) {
+        if (!refuses_login(failure))
             throw;
+        throw Failure(failure.what(), hint, failure.status(), failure.sqlstate());
     }
 }
 

@@ -4,7 +4,7 @@
 // stopped or has lost its data.
 #pragma once
 
-#include "cli/host/local_server.hpp"
+#include "local_server.hpp"
 #include "client/session.hpp"
 #include "core/address_text.hpp"
 #include "core/event.hpp"
@@ -62,11 +62,9 @@ bool preloads_pg_ha(const LocalServer &server);
 // Also true if the data directory is too damaged for pg_ctl.
 bool has_postmaster(const LocalServer &server);
 
-// Throws Failure with `hint` if the server is that of pg_hactl run, whose container would end with it.
-void refuse_to_stop_container(const LocalServer &server, const std::string &hint);
-
-// Also ends systemd's attempts to start a server that keeps failing.
-void stop_host_server(const LocalServer &server);
+// Throws Failure, with a hint if the server refuses that login.
+Session superuser_session(const LocalServer &server);
+bool refuses_login(const Failure &failure);
 
 // Repeats the request while it is pending, up to `timeout`.
 MemberReply complete_request(const Credentials &credentials, const Member &member, RequestKind kind,

@@ -2,8 +2,8 @@
 #include "host_software.hpp"
 
 #include "cli/command/refusals.hpp"
-#include "cli/host/libraries.hpp"
-#include "cli/host/programs.hpp"
+#include "libraries.hpp"
+#include "programs.hpp"
 #include "client/failure.hpp"
 #include "os/files.hpp"
 

@@ -3,7 +3,7 @@
 // What a server and its data need of this host: libraries, certificates, locales and extensions.
 #pragma once
 
-#include "cli/host/member_settings.hpp"
+#include "member_settings.hpp"
 
 namespace pg_ha::cli {
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "private_server.hpp"
 
-#include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
 #include "client/wait.hpp"
@@ -14,6 +13,7 @@
 #include <csignal>
 #include <cstdlib>
 #include <fcntl.h>
+#include <iterator>
 #include <sstream>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -31,7 +31,7 @@ constexpr int kill_polls_max = 3000;
 constexpr std::size_t status_line = 7; // of postmaster.pid
 
 // The server's own configuration has only these, and the defaults for all else.
-ServerSettings isolating_settings() {
+ServerSettings isolating_settings(std::uint64_t major) {
     ServerSettings settings = {
         {"archive_mode", "off"},
         {"listen_addresses", ""},
@@ -45,10 +45,10 @@ ServerSettings isolating_settings() {
         // Only a hot standby needs as many workers and WAL senders as the primary had.
         {"hot_standby", "off"},
         // Replay needs an entry for each replication origin, and the control file does not have their number.
-        {local_version() >= 180000 ? "max_active_replication_origins" : "max_replication_slots", "1000"},
+        {major >= 18 ? "max_active_replication_origins" : "max_replication_slots", "1000"},
         {"allow_in_place_tablespaces", "on"},
     };
-    if (local_version() >= 170000)
+    if (major >= 17)
         settings["event_triggers"] = "off";
     return settings;
 }
@@ -69,7 +69,7 @@ std::vector<std::string> lines_of(const std::string &text) {
     return lines;
 }
 
-[[noreturn]] void become_server(const std::vector<std::string> &command, int log, pid_t parent, bool is_detached) {
+[[noreturn]] void become_server(const os::Command &command, int log, pid_t parent, bool is_detached) {
     // In its own session, the server does not get the terminal's signals.
     const bool is_bound = is_detached || (::prctl(PR_SET_PDEATHSIG, SIGQUIT) == 0 && ::getppid() == parent);
     if (!is_bound || ::setsid() < 0 || ::dup2(::open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) < 0 ||
@@ -78,20 +78,15 @@ std::vector<std::string> lines_of(const std::string &text) {
     ::closefrom(STDERR_FILENO + 1);
     // If memory runs out, the kernel is to end this server rather than the member. A failure does no harm.
     write_at(::open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC), "1000", 0);
-    std::vector<char *> arguments;
-    arguments.reserve(command.size() + 1);
-    std::vector<std::string> words = command;
-    for (std::string &word : words)
-        arguments.push_back(word.data());
-    arguments.push_back(nullptr);
-    ::execv(arguments.front(), arguments.data());
+    os::replace_process(command);
     ::_exit(EXIT_FAILURE);
 }
 
 } // namespace
 
-PrivateServer::PrivateServer(std::string directory, std::string data_directory)
-    : directory_(std::move(directory)), data_directory_(std::move(data_directory)) {}
+PrivateServer::PrivateServer(std::string directory, std::string data_directory, Installation installation)
+    : directory_(std::move(directory)), data_directory_(std::move(data_directory)),
+      installation_(std::move(installation)) {}
 
 PrivateServer::~PrivateServer() {
     if (child_ == 0)
@@ -131,9 +126,14 @@ Conninfo PrivateServer::conninfo(const std::string &user, const std::string &dat
     return conninfo;
 }
 
+void PrivateServer::run_initdb(std::vector<std::string> options) const {
+    options.insert(options.end(), {"--auth=trust", "--no-sync", "--no-locale", "--pgdata=" + data_directory_});
+    run_or_fail(command("initdb", options), "initdb has failed");
+}
+
 bool PrivateServer::raise_limits() {
     // Prepared transactions need their slots and their locks. Replay would discard commit times without their setting.
-    const ControlData control = read_control_data(program_directory(), data_directory_);
+    const ControlData control = read_control_data(installation_.directory, data_directory_);
     bool has_risen = false;
     for (const auto &[name, text] : control.settings) {
         const std::uint64_t value = text == "on" ? 1 : number(text);
@@ -155,7 +155,7 @@ void PrivateServer::configure(const ServerSettings &settings) {
     os::write_file(auto_conf, "");
     raise_limits();
     ServerSettings all = settings;
-    all.merge(isolating_settings());
+    all.merge(isolating_settings(number(os::read_text(data_directory_ + "/PG_VERSION"))));
     all.insert(limits_.begin(), limits_.end());
     all.insert({{"unix_socket_directories", socket_directory()},
                 {"shared_preload_libraries", libraries_},
@@ -175,31 +175,34 @@ void PrivateServer::restore_auto_conf() {
         os::move(auto_conf + ".restored", auto_conf);
 }
 
-std::vector<std::string> PrivateServer::server_arguments() const {
-    return {"-D", data_directory_, "-c", "config_file=" + config_file()};
+os::Command PrivateServer::server_command(std::vector<std::string> options) const {
+    options.insert(options.end(), {"-D", data_directory_, "-c", "config_file=" + config_file()});
+    return command("postgres", options);
 }
 
-void PrivateServer::launch(bool is_detached) {
-    std::vector<std::string> command = server_arguments();
-    command.insert(command.begin(), program_directory() + "/postgres");
+void PrivateServer::launch(const os::Command &command, bool is_detached) {
     const Fd log(::open(log_file().c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600));
     if (log.get() < 0)
         fail("create", log_file());
     const pid_t self = ::getpid();
     const pid_t child = ::fork();
     if (child < 0)
-        fail("start", command.front());
+        fail("start", command.words.front());
     if (child == 0)
-        become_server(without_client_variables(command), log.get(), self, is_detached);
+        become_server(command, log.get(), self, is_detached);
     child_ = child;
 }
 
-void PrivateServer::start() { launch(false); }
+void PrivateServer::start(const std::vector<std::string> &options, const os::Environment &environment) {
+    os::Command server = server_command(options);
+    server.environment.insert(environment.begin(), environment.end());
+    launch(server, false);
+}
 
 void PrivateServer::start_detached() {
     // After a reboot, a user may start it with pg_ctl.
     os::write_file(data_directory_ + "/postgresql.conf", "include " + literal(config_file()) + "\n");
-    launch(true);
+    launch(server_command({}), true);
     wait_until_ready();
     child_ = 0;
 }
@@ -215,30 +218,32 @@ bool PrivateServer::is_ready() const {
     return lines.size() > status_line && lines[0] == std::to_string(child_) && lines[status_line].starts_with("ready");
 }
 
-void PrivateServer::wait_until_ready() {
+void PrivateServer::wait_until_ready(const std::string &error, const std::string &hint) {
     (void)poll_until(no_timeout, [this] { return is_ready() || !is_running(); });
     os::leave_if_stopped();
     if (!is_ready())
-        throw Failure("the restored server does not start:\n" + end_of_log());
+        throw Failure(error + ":\n" + end_of_log(), hint);
 }
 
 void PrivateServer::stop() {
     if (is_running())
         ::kill(child_, SIGINT);
     (void)poll_until(no_timeout, [this] { return !is_running(); });
-    if (!read_control_data(program_directory(), data_directory_).shut_down())
-        throw Failure("the restored server did not shut down cleanly:\n" + end_of_log());
+    if (!read_control_data(installation_.directory, data_directory_).shut_down())
+        throw Failure("the server in \"" + data_directory_ + "\" did not shut down cleanly:\n" + end_of_log());
 }
 
 void PrivateServer::run_single_user(const std::string &statements, const std::string &database) {
     const std::string script = directory_ + "/statements.sql";
     os::write_file(script, statements + "\n");
-    std::vector<std::string> command = server_arguments();
-    command.insert(command.begin(),
-                   {"/bin/sh", "-c", R"(exec "$@" <"$0")", script, program_directory() + "/postgres", "--single"});
-    command.insert(command.end(), {"-c", "exit_on_error=on", "-c", "search_path=pg_catalog", "-c",
-                                   "default_transaction_read_only=off", "-c", "log_checkpoints=off", "--", database});
-    const os::Ran ran = os::run(without_client_variables(command), os::Echo::off);
+    os::Command server = server_command({"--single", "-c", "log_checkpoints=off"});
+    std::istringstream options(startup_options(SessionUse::single_user));
+    server.add({std::istream_iterator<std::string>(options), std::istream_iterator<std::string>()});
+    server.add({"--", database});
+    const Fd input(::open(script.c_str(), O_RDONLY | O_CLOEXEC));
+    if (input.get() < 0)
+        fail("open", script);
+    const os::Ran ran = os::run(server, os::Echo::off, {}, os::Family::single, std::chrono::years(1), input.get());
     if (ran.status != 0)
         throw Failure("could not open the restored database \"" + database + "\": " + os::last_lines(ran.output));
 }
@@ -271,7 +276,7 @@ void PrivateServer::discard() {
     const pid_t process = child_ != 0 || lines.empty() ? child_ : static_cast<pid_t>(number(lines[0]));
     const auto is_alive = [&] {
         const std::string words = os::read_text("/proc/" + std::to_string(process) + "/cmdline");
-        return is_running() || words.find(server_arguments().back() + '\0') != std::string::npos;
+        return is_running() || words.find("config_file=" + config_file() + '\0') != std::string::npos;
     };
     // This also runs after Ctrl-C, when poll_until() would throw.
     for (int polls = 0; process > 0 && is_alive(); polls++, ::usleep(poll_microseconds)) {
