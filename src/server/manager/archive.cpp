@@ -45,6 +45,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <set>
 #include <unistd.h>
 #include <utility>
 
@@ -178,6 +179,8 @@ void settle(const Snapshot &snapshot, const RetentionSight &sight, std::vector<S
 
 // ---- what the archive refuses ---------------------------------------------------------------------------------------
 
+std::set<std::string> put_aside; // they have no mark until their next attempt
+
 struct Failing {
     char name[MAXFNAMELEN] = ""; // of the file that the archiver fails on now; empty: none
     int64 count = 0;             // of failures so far
@@ -238,6 +241,7 @@ void pass_over_refused(std::vector<Segment> &segments, Timeline current, Archive
             continue;
         if (segment.ready && failing.count > failures_before && segment.name == failing.name) {
             mark_neither(segment);
+            put_aside.insert(segment.name);
             wake_archiver();
         }
         if (segment.ready)
@@ -253,18 +257,22 @@ void pass_over_refused(std::vector<Segment> &segments, Timeline current, Archive
         failures_before = failing.count;
         pause = Min(2 * pause, refused_pause_max_ns);
     }
-    if (!any)
+    if (!any) {
         pause = refused_pause_ns;
+        put_aside.clear();
+    }
     again_at = !any ? 0 : again || again_at == 0 ? now + pause
                                                  : again_at;
 }
 
 // PostgreSQL marks the WAL from before archive_mode was on only when it wants to remove it. Until then, the archive would
 // seem to end before that WAL.
-void mark_earlier_wal(const std::vector<Segment> &segments, Timeline current) {
-    for (const Segment &segment : segments)
-        if (const char *name = segment.name.c_str(); segment.timeline == current && !segment.done && !segment.ready)
+void mark_earlier_wal(std::vector<Segment> &segments) {
+    for (Segment &segment : segments)
+        if (const char *name = segment.name.c_str(); !segment.done && !segment.ready && !put_aside.contains(name)) {
             guarded([name] { (void)XLogArchiveCheckDone(name); });
+            segment.ready = true;
+        }
 }
 
 // What is owed at the least, by a server that was promoted before anybody could tell it more: all that it has.
@@ -376,7 +384,7 @@ ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight 
     if (!standby && debt.from == Lsn::none) {
         if (std::exchange(debt.standby, false)) // nobody has said anything: a primary of an earlier version
             forget_archived();
-        mark_earlier_wal(segments, sight.own.timeline);
+        mark_earlier_wal(segments);
         pass_over_refused(segments, sight.own.timeline, report);
         Position own = archived_by(segments, sight.own.timeline);
         if (own.timeline == Timeline::none) // no file has a mark: all that had one are archived and removed
