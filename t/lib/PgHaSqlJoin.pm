@@ -8,7 +8,7 @@ use warnings;
 use Exporter 'import';
 use Test::More;
 
-our @EXPORT = qw(start_empty_server invite_from join_statement is_old_server has_joined);
+our @EXPORT = qw(start_empty_server note_configuration invite_from join_statement is_old_server has_joined);
 our $settings = "pg_ha.replication_conninfo = ''\n";
 
 sub start_empty_server {
@@ -17,6 +17,18 @@ sub start_empty_server {
     $cluster->start($name);
     $cluster->sql($name, 'CREATE EXTENSION pg_ha');
     $cluster->{identifier}{$name} = identifier_of($cluster, $name);
+    return note_configuration($cluster, $name);
+}
+
+sub configuration_of {
+    my ($cluster, $name) = @_;
+    return join '', map { PgHaCluster::read_file($cluster->data($name) . "/$_.conf") } qw(postgresql postgresql.auto pg_hba);
+}
+
+# is_old_server() expects the configuration files as they are now.
+sub note_configuration {
+    my ($cluster, $name) = @_;
+    $cluster->{configuration}{$name} = configuration_of($cluster, $name);
     return;
 }
 
@@ -46,6 +58,7 @@ sub is_old_server {
     $cluster->until_true(60, "$name answers", sub { ($cluster->try_sql($name, 'SELECT 1'))[0] == 0 });
     my @traces = grep { -e } $cluster->secret($name), $cluster->state_directory($name) . '/password',
         map { $cluster->data($name) . $_ } qw(/standby.signal /pg_ha.clone .before_join);
+    push @traces, 'changed settings' if configuration_of($cluster, $name) ne $cluster->{configuration}{$name};
     return is(join(' ', identifier_of($cluster, $name), $cluster->sql($name, 'SELECT pg_is_in_recovery()'), @traces),
         "$cluster->{identifier}{$name} f", $what);
 }

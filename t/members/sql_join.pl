@@ -19,6 +19,9 @@ my $invitation = invite_from($cluster, 'london');
 is($cluster->sql('london', 'SELECT ha_invite()'), $invitation, 'ha_invite() can be repeated');
 is($cluster->must_run("$cluster->{bindir}/pg_hactl", 'invite', '-D', $cluster->data('london')), "$invitation\n",
     'pg_hactl invite prints the same line');
+$cluster->sql('london', "SELECT ha_invite('{192.0.2.0/24}')");
+is($cluster->sql('london', q{SELECT user_name FROM pg_hba_file_rules WHERE address = '192.0.2.0'}), '{ha_replicator}',
+    'it admits the members from a named network');
 $cluster->sql('london', "ALTER SYSTEM SET $_") for 'max_connections = 120', "work_mem = '7MB'";
 $cluster->sql('london', "SELECT ha_config_set('max_prepared_transactions', '5')");
 $cluster->poll('london', 'SELECT bool_and(up_to_date) FROM ha_config_members', 't', 'the cluster has a setting');
@@ -59,6 +62,7 @@ is_refused("SET ROLE operator; $join", 'must be superuser', 'a grant is not enou
 my @data = (
     [ 'postgres', 'CREATE TABLE t ()', 'DROP TABLE t', 'table public.t' ],
     [ 'postgres', 'CREATE FUNCTION f() RETURNS int RETURN 1', 'DROP FUNCTION f', 'function public.f' ],
+    [ 'postgres', 'CREATE PUBLICATION p', 'DROP PUBLICATION p', 'publication p' ],
     [ 'template1', 'CREATE TABLE t ()', 'DROP TABLE t', 'base/1/\d+' ],
     [ 'template1', "SELECT lo_from_bytea(7, 'x')", 'SELECT lo_unlink(7)', 'base/1/2613' ],
 );
@@ -91,6 +95,10 @@ $cluster->must_run('truncate', '-s', '8T', $sparse);
 is_refused($join, 'not enough space', 'too little disk space');
 unlink $sparse;
 
+chmod 0500, $cluster->data('paris') . '/..';
+is_refused($join, 'cannot write', 'a parent directory that cannot take the old data');
+chmod 0700, $cluster->data('paris') . '/..';
+
 psql('paris', 'postgres', 'BEGIN', $join, 'ROLLBACK');
 $cluster->stop('paris');
 $cluster->start('paris');
@@ -111,6 +119,7 @@ sub during_copy {
 
 during_copy(sub { PgHaCluster::append($cluster->data('paris') . '/postgresql.auto.conf', "temp_buffers = '9MB'\n") });
 $cluster->wait_log('paris', qr/given_up: a configuration file has changed/, 'an edit during the copy is not lost');
+note_configuration($cluster, 'paris');
 is_old_server($cluster, 'paris', '... and the old server starts');
 
 # ---- the secret ----

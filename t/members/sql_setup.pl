@@ -68,7 +68,9 @@ manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
 is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")
     for qw(db2 db3);
 
-my @findings = grep {/^MEND/} split /\n/, $hosts->run('db2', 'pg_hactl doctor')->{text};
+my $doctor = $hosts->run('db2', 'pg_hactl doctor')->{text};
+like($doctor, qr/^ok +rewind .*^\d+ to fix$/ms, 'doctor runs its checks');
+my @findings = grep {/^MEND/} split /\n/, $doctor;
 is(join("\n", grep { !/systemd/ } @findings), '', 'doctor asks only for what needs root');
 
 # The primary's last WAL stays on its host.

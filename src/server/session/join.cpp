@@ -59,7 +59,8 @@ constexpr const char *user_object_query =
     "SELECT pg_describe_object(classid, objid, 0) FROM ("
     " SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass"
     "  AND classid <> 'pg_extension'::regclass"
-    " UNION SELECT tableoid, oid FROM pg_database UNION SELECT tableoid, oid FROM pg_tablespace) o"
+    " UNION SELECT tableoid, oid FROM pg_database UNION SELECT tableoid, oid FROM pg_tablespace"
+    " UNION SELECT tableoid, oid FROM pg_publication UNION SELECT tableoid, oid FROM pg_foreign_server) o"
     " WHERE objid >= 16384 AND NOT EXISTS (SELECT FROM pg_depend d"
     "  WHERE (d.classid, d.objid) = (o.classid, o.objid) AND deptype IN ('e', 'i', 'a'))"
     " UNION ALL (SELECT 'large object ' || oid FROM pg_largeobject_metadata) ORDER BY 1 LIMIT 1";
