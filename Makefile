@@ -49,6 +49,12 @@ override CFLAGS := $(filter-out -Wmissing-variable-declarations,$(CFLAGS))
 CCACHE     := $(if $(shell command -v ccache),CCACHE_BASEDIR=$(CURDIR) CCACHE_NOHASHDIR=1 ccache)
 COMPILE.cc  = $(CCACHE) $(CXX) $(CXXFLAGS) $(CPPFLAGS) -c
 
+# PGXS would look for the programs in a subdirectory of bin.
+.PHONY: uninstall-programs
+uninstall: uninstall-programs
+uninstall-programs:
+	rm -f $(addprefix '$(DESTDIR)$(bindir)'/,$(notdir $(SCRIPTS_built)))
+
 pg_ha--1.0.sql: test/releases/1.0/interface.sql
 	cp $< $@
 

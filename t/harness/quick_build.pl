@@ -67,6 +67,9 @@ unlike($installation, qr{\Q$quick\E}, 'and has nothing of the other build');
 is(levels_in(shell("ninja -C $usual -t commands router witness cli rejoin webhook pg_ha_http")), '-O2 -Og',
     'the programs are optimized too');
 
+my $removal = shell("make -n BUILD=$usual DESTDIR=$dir/root uninstall");
+like($removal, qr{^rm -f .*/bin'?/$_\b}m, "\"make uninstall\" removes $_") for qw(pg_hactl pg_ha_rejoin pg_ha_webhook);
+
 # -- a user names the unoptimized build
 like(shell($_), qr/\A[12] .*is not optimized/s, 'refused: ' . s/\Q$dir\E/DIR/gr)
     for (map {"make BUILD=$quick DESTDIR=$dir/root $_"} '', qw(pg_ha.so install install-router install-witness)),
