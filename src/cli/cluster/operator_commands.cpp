@@ -36,6 +36,8 @@ Action prepare_for_member(CommandLine &line, OrderOptions &order, const std::str
 Action switchover_command(CommandLine &line) {
     OrderOptions order;
     order.order = Order::switchover;
+    std::string operand;
+    line.operand("member", operand);
     line.option("to", "NAME", order.name, "switch over to this member");
     declare_end_lock_holders(line, order.ends_lock_holders);
     line.flag("dry-run", order.dry_run, "only show the target, any reason for refusal and the effect on clients");
@@ -46,8 +48,11 @@ Action switchover_command(CommandLine &line) {
         "disconnects its clients and becomes a standby; pg_ha_router moves its sessions to the new\n"
         "one. The command waits until the new primary accepts writes.";
     const std::string conninfo =
-        parse_order(line, description, " [--to NAME] [--end-lock-holders] [--dry-run [--json]]");
-    if (line.given("to") && order.name.empty())
+        parse_order(line, description, " [[--to] NAME] [--end-lock-holders] [--dry-run [--json]]");
+    if (line.given("to") && line.given("member"))
+        line.misuse("name only one member");
+    order.name += operand;
+    if ((line.given("to") || line.given("member")) && order.name.empty())
         line.misuse("the name of the member is empty");
     if (order.json && !order.dry_run)
         line.misuse("--json needs --dry-run");

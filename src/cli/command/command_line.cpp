@@ -17,7 +17,7 @@ namespace pg_ha::cli {
 namespace po = boost::program_options;
 
 struct CommandLine::Parser {
-    po::options_description options{"Options"};
+    std::vector<po::options_description> sections = {po::options_description("Options")};
     po::options_description operands;
     po::positional_options_description positions;
     po::variables_map given;
@@ -32,13 +32,15 @@ CommandLine::CommandLine(std::string name, std::vector<std::string> arguments)
 
 CommandLine::~CommandLine() = default;
 
+void CommandLine::section(const char *heading) { parser_->sections.emplace_back(heading); }
+
 void CommandLine::flag(const char *name, bool &target, const char *help) {
-    parser_->options.add_options()(name, po::bool_switch(&target), help);
+    parser_->sections.back().add_options()(name, po::bool_switch(&target), help);
 }
 
 template <class Value>
 void CommandLine::option(const char *name, const char *value_name, Value &target, const char *help) {
-    parser_->options.add_options()(name, po::value(&target)->value_name(value_name), help);
+    parser_->sections.back().add_options()(name, po::value(&target)->value_name(value_name), help);
 }
 
 template void CommandLine::option(const char *, const char *, std::string &, const char *);
@@ -57,9 +59,12 @@ void CommandLine::operands(const char *name, std::vector<std::string> &target) {
 }
 
 void CommandLine::parse(const Help &help) {
-    parser_->options.add_options()("help", "show this help");
+    po::options_description options = parser_->sections.front();
+    options.add_options()("help", "show this help");
+    for (std::size_t index = 1; index < parser_->sections.size(); index++)
+        options.add(parser_->sections[index]);
     po::options_description all;
-    all.add(parser_->options).add(parser_->operands);
+    all.add(options).add(parser_->operands);
     try {
         // An abbreviated option would change its meaning when a later release adds one with the same prefix.
         const int style = po::command_line_style::unix_style & ~po::command_line_style::allow_guessing;
@@ -79,7 +84,7 @@ void CommandLine::parse(const Help &help) {
         prefix = "       ";
     }
     text << "\n";
-    text << parser_->options << "\nExit status: " << help.exit_status << "\n";
+    text << options << "\nExit status: " << help.exit_status << "\n";
     throw HelpText{text.str()};
 }
 

@@ -40,6 +40,9 @@ public:
     CommandLine(CommandLine &&) = delete;
     CommandLine &operator=(CommandLine &&) = delete;
 
+    // The help lists the following options under this heading.
+    void section(const char *heading);
+
     void flag(const char *name, bool &target, const char *help);
 
     // Value is std::string, unsigned, double or, for an option that can be repeated, std::vector<std::string>.

@@ -17,11 +17,14 @@ struct Subcommand {
     // Declares the options, parses and checks them. It must not contact a server or change a file.
     Action (*prepare)(CommandLine &line);
 
-    // The line in the overview.
+    // The line in the overview. It is empty for a subcommand that only the server or pg_hactl itself runs.
     std::string_view summary;
+
+    // The heading above this line and the following ones.
+    std::string_view task{};
 };
 
 // `arguments` do not include the program's name. Throws HelpText, or Failure with exit_misused.
-Action dispatch(std::span<const Subcommand> table, const std::vector<std::string> &arguments);
+Action dispatch(std::span<const Subcommand> table, std::vector<std::string> arguments);
 
 } // namespace pg_ha::cli

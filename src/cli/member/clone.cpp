@@ -77,9 +77,18 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
               << ", after a checkpoint there\n";
     ProgressDisplay display(::isatty(STDERR_FILENO));
     os::Ran ran;
+    // What precedes the first line with the program's name is no error, such as the wait for the checkpoint.
+    bool has_error = false;
+    const auto hear = [&](const std::string &line) {
+        has_error = has_error || line.starts_with("pg_basebackup: ");
+        if (const os::Heard heard = display.hear(line); heard != os::Heard::a_line || has_error)
+            return heard;
+        display.end();
+        std::cerr << line;
+        return os::Heard::progress;
+    };
     try {
-        ran = take_base_backup(plan_copy(source, options, target), os::Echo::off,
-                               [&display](const std::string &line) { return display.hear(line); });
+        ran = take_base_backup(plan_copy(source, options, target), os::Echo::off, hear);
     } catch (const os::Stopped &) {
         display.end();
         throw Failure("interrupted; the unfinished copy is still in \"" + options.directory + "\"",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "sign_of_life.hpp"
 
+#include "core/short_text.hpp"
 #include "os/signals_blocked.hpp"
 
 #include <algorithm>
@@ -12,6 +13,8 @@
 namespace pg_ha::cli {
 
 namespace {
+
+constexpr std::size_t step_bytes_max = 90;
 
 struct SharedSilence {
     std::mutex mutex;
@@ -65,8 +68,13 @@ private:
 void Silence::note_output(std::string_view text, std::chrono::milliseconds now) {
     since_ = now;
     open_line_ += text;
-    if (const std::size_t end = open_line_.find_last_of("\r\n"); end != std::string::npos)
-        open_line_.erase(0, open_line_[end] == '\n' ? end + 1 : end);
+    // A step is printed in lower case, unlike a warning or a result.
+    for (std::size_t end = 0; (end = open_line_.find('\n')) != std::string::npos; open_line_.erase(0, end + 1))
+        if (const std::size_t first = open_line_.find_first_not_of("[0123456789/] ");
+            std::islower(static_cast<unsigned char>(open_line_[first])) != 0)
+            step_ = shortened(std::string_view(open_line_).substr(first, end - first), step_bytes_max);
+    if (const std::size_t end = open_line_.rfind('\r'); end != std::string::npos)
+        open_line_.erase(0, end);
 }
 
 std::string Silence::sign_of_life(std::chrono::milliseconds now) {
@@ -77,7 +85,7 @@ std::string Silence::sign_of_life(std::chrono::milliseconds now) {
     since_ = now;
     const std::string text = "  still working after " + std::to_string(now / seconds(1)) + " s";
     if (open_line_.empty())
-        return text + "\n";
+        return text + (step_.empty() ? "" : ": " + step_) + "\n";
     // A percentage on a terminal begins with a carriage return. Any other open line is a prompt.
     return open_line_.starts_with('\r') ? open_line_ + text : "";
 }

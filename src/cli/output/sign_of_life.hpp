@@ -24,6 +24,7 @@ public:
 private:
     std::chrono::milliseconds since_{0};
     std::string open_line_;
+    std::string step_; // the last one that the command has printed
 };
 
 // The terminal has echoed the end of the prompt's line, which no stream of this program has seen.

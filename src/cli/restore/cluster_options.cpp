@@ -7,10 +7,11 @@ namespace pg_ha::cli {
 
 void ClusterRestoreOptions::declare(CommandLine &line) {
     declare_member_command(line, command);
-    line.option("confirm", "NAME", confirmation, "with --cluster: the cluster's name, instead of the prompt");
-    line.option("without", "NAME", without, "with --cluster: leave out this lost member; can be repeated");
-    line.flag("dry-run", dry_run, "with --cluster: only run the checks, and print the steps");
-    line.flag("again", again, "with --cluster: repeat a restore that has finished");
+    line.option("confirm", "NAME", confirmation, "the cluster's name, instead of the prompt");
+    line.option("without", "NAME", without, "leave out this lost member; can be repeated");
+    line.flag("dry-run", dry_run, "only run the checks, and print the steps");
+    line.flag("again", again, "repeat a restore that has finished");
+    line.section("After the loss of all hosts");
     line.flag("all-hosts-lost", all_hosts_lost, "with --cluster: restore the first server of a new cluster here");
     source.declare(line);
 }

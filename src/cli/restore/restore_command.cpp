@@ -16,12 +16,15 @@ Action restore_command(CommandLine &line) {
     bool is_cluster = false;
     ClusterRestoreOptions cluster;
     line.option("to", "TIME", time, R"(such as "2026-12-27 14:05", "yesterday 2pm", "10 minutes ago" or "latest")");
+    line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
+    line.flag("json", options.json, "print the result as one JSON object");
+    line.section("To choose the source");
     line.option("timeline", "N", options.timeline, "follow timeline N (default: the cluster's at that time)");
     options.overrides.declare(line);
-    line.flag("remove", removes, "stop the scratch server and remove its data");
-    line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
+    line.section("For a scratch server");
     line.option("directory", "PARENT", options.parent, "make the copy in PARENT (default: beside the data directory)");
-    line.flag("json", options.json, "print the result as one JSON object");
+    line.flag("remove", removes, "stop the scratch server and remove its data");
+    line.section("To restore the cluster");
     // debian/pg_hactl needs the second name.
     line.flag("cluster,all-members", is_cluster, "restore all members, and keep their old data");
     cluster.declare(line);

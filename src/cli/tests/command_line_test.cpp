@@ -65,7 +65,7 @@ TEST(Subcommands, LongestNameWins) {
 }
 
 TEST(Subcommands, GroupListsItsMembers) {
-    EXPECT_NE(help_of("config", nested).find("Usage:\n  pg_hactl config show  Show\n  pg_hactl config set   Set\n\n"),
+    EXPECT_NE(help_of("config", nested).find(":\n  pg_hactl config show  Show\n  pg_hactl config set   Set\n\n"),
               std::string::npos);
     EXPECT_NE(help_of("config set", nested).find("Usage: pg_hactl config set [NAME]"), std::string::npos);
     EXPECT_EQ(refusal({"config"}, nested), "no subcommand was given");
@@ -75,10 +75,44 @@ TEST(Subcommands, GroupListsItsMembers) {
 TEST(Subcommands, EachHasHelpAndIsInTheOverview) {
     for (const Subcommand &subcommand : subcommands()) {
         const std::string name(subcommand.name);
-        EXPECT_NE(help_of("").find("\n  pg_hactl " + name + "  "), std::string::npos) << name;
+        EXPECT_EQ(help_of("").find("\n  pg_hactl " + name + "  ") == std::string::npos, subcommand.summary.empty())
+            << name;
         EXPECT_NE(help_of(name).find("Usage: pg_hactl " + name + " "), std::string::npos) << name;
         EXPECT_NE(help_of(name).find("\nExit status: "), std::string::npos) << name;
     }
+}
+
+TEST(Subcommands, OverviewHasTasksAndNoInternalCommand) {
+    EXPECT_NE(help_of("").find("\n\nAfter a failure:\n  pg_hactl failover "), std::string::npos);
+    for (const char *internal : {"restore step", "upgrade step", "backup record", "prepare"})
+        EXPECT_EQ(help_of("").find(internal), std::string::npos) << internal;
+    EXPECT_NE(help_of("restore").find("\nAfter the loss of all hosts:\n  --all-hosts-lost"), std::string::npos);
+}
+
+TEST(Subcommands, HelpIsAlsoAWord) {
+    for (const std::string name : {"", "restore", "backup", "backup now"})
+        try {
+            dispatch(subcommands(), words_of("help " + name));
+            ADD_FAILURE() << name;
+        } catch (const HelpText &help) {
+            EXPECT_EQ(help.text, help_of(name));
+        }
+}
+
+TEST(Subcommands, TypoGetsTheNearestName) {
+    const auto hint_for = [](const char *line) {
+        try {
+            dispatch(subcommands(), words_of(line));
+        } catch (const Failure &failure) {
+            return failure.hint();
+        }
+        return std::string();
+    };
+    EXPECT_EQ(hint_for("stauts"), "Perhaps you meant \"pg_hactl status\".");
+    EXPECT_EQ(hint_for("swichover --to db2"), "Perhaps you meant \"pg_hactl switchover\".");
+    EXPECT_EQ(hint_for("backups now"), "Perhaps you meant \"pg_hactl backup\".");
+    EXPECT_EQ(hint_for("backup lst"), "Perhaps you meant \"pg_hactl backup list\".");
+    EXPECT_EQ(hint_for("migrate"), "Try \"pg_hactl --help\".");
 }
 
 TEST(Options, Clone) {
@@ -109,8 +143,9 @@ TEST(Options, RouterPortLeavesRoomForTheReadPort) {
 }
 
 TEST(Options, ValidLinesAreAccepted) {
-    for (const char *line : {"switchover", "switchover --to db2 -d host=db1", "remove db3", "resume", "set", "set a=b",
-                             "diverged -D /data show", "site -d host=db1 --to a,b,c failover --accept-data-loss"})
+    for (const char *line :
+         {"switchover", "switchover --to db2 -d host=db1", "switchover db2", "remove db3", "resume", "set", "set a=b",
+          "diverged -D /data show", "site -d host=db1 --to a,b,c failover --accept-data-loss"})
         EXPECT_EQ(refusal(words_of(line)), "") << line;
 }
 
@@ -118,7 +153,7 @@ TEST(Options, InvalidLinesAreRefused) {
     for (const char *line :
          {"", "dance", "clone --from host=x", "clone -D /data", "join db1 -T a=/b", "watch --interval 0",
           "status -d nonsense", "diverged -D /data", "diverged list", "diverged list -D /data --records", "remove",
-          "remove db2 db3", "switchover db2", "pause --to db2", "set lease_duration"})
+          "remove db2 db3", "switchover db2 --to db3", "pause --to db2", "set lease_duration"})
         EXPECT_NE(refusal(words_of(line)), "") << line;
     for (const std::string more : {"--port 0", "--port 5432x", "--node db4", "-c novalue", "-c port=1 --port 2",
                                    "-T a=/b", "--restored --rate 1M"})
