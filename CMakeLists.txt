@@ -226,7 +226,7 @@ if(libpq_include AND libpq_library AND json_include)
     string(REGEX REPLACE ".*/([^/]+)/[^/]+$" "\\1" subfolder ${source})
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${subfolder})
   endforeach()
-  target_link_libraries(pg_ha_cli PUBLIC pg_ha_client pg_ha_member pg_ha_net pg_ha_routing ${program_options_library})
+  target_link_libraries(pg_ha_cli PUBLIC pg_ha_client pg_ha_member pg_ha_net pg_ha_routing pg_ha_http ${program_options_library})
   target_link_libraries(pg_ha_cli PUBLIC archive) # decompresses archived WAL
   target_include_directories(pg_ha_cli SYSTEM PUBLIC ${json_include})
   # Each unit would spend about a third of its time on these.  Only GCC's precompiled headers work with ccache as they are.

@@ -124,6 +124,7 @@ sub option_facts {
 # Of each subcommand, such as "backup now", and of its group.
 sub command_facts {
     my @names = ($ctl->run('--help'))[1] =~ /^  pg_hactl ([a-z]+(?: [a-z]+)*)/mg;
+    push @names, 'backup record', 'restore step', 'upgrade step', 'prepare invite', 'prepare join';    # they are hidden
     my %commands = map { ($_ => 1, s/ .*//r => 1) } @names;
     my @facts;
     for my $command (sort keys %commands) {

@@ -5,6 +5,7 @@
 
 #include "cli/command/command_line.hpp"
 #include "cli/host/local_server.hpp"
+#include "client/local_socket.hpp"
 
 namespace pg_ha::cli {
 
@@ -13,6 +14,13 @@ inline constexpr const char *any_members_help =
 
 inline constexpr const char *privileges_help =
     "Run it on any member as root or as the server's user, or with -d as a member of ha_operator.";
+
+// False if the string or PGHOST names a host for TCP.
+inline bool names_this_host(const Conninfo &conninfo) {
+    const char *variable = std::getenv("PGHOST");
+    const std::string host = conninfo.get("host").empty() && variable != nullptr ? variable : conninfo.get("host");
+    return host.empty() || is_socket(host);
+}
 
 // For each subcommand that switches over.
 inline void declare_end_lock_holders(CommandLine &line, bool &target) {

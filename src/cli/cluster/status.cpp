@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "status.hpp"
 
-#include "client/local_socket.hpp"
 #include "client/wait.hpp"
 #include "reason_codes.hpp"
 #include "cli/output/json.hpp"
@@ -31,6 +30,9 @@ const std::set<std::string> shown_columns = {
 
 // Leaves out the checks whose result all members share.
 constexpr const char *about_one_member = " AND \"check\" !~ '^(defects|config_drift|backup_|restor|second_)'";
+
+constexpr const char *hint_for_stopped_server =
+    "\"pg_hactl doctor\" and \"pg_hactl events\" also work while this server is down. For the cluster's state, run this command on another member.";
 
 std::string vote_of(const Answer &members, std::size_t row) {
     if (!members.is_true(row, "voter"))
@@ -163,6 +165,9 @@ View look_at_one(Session &session, const std::string &schema) {
         view.troubles = std::move(*found);
         view.troubles_json = session.value("SELECT coalesce(pg_catalog.json_agg(h), '[]') " + troubles);
     }
+    view.last_failover = session.try_ask("SELECT *, at::timestamptz(0) AS moment, date_trunc('second', now() - at) AS age, row_to_json(f) AS json FROM " + schema +
+                                         "ha_failovers f WHERE cause_code IS DISTINCT FROM 'switchover' ORDER BY at DESC LIMIT 1")
+                             .value_or(Answer({}, {}));
     view.verdicts = read_verdicts(session, schema, view.cluster);
     view.backups = read_backup_summary(session, schema, view.verdicts.unavailable.empty());
     if (view.backups.row.is_true(0, "configured"))
@@ -206,11 +211,9 @@ std::string now_text() {
 // None if the user has named another host, or may not read this host's files.
 std::vector<UnfinishedCommand> unfinished_here(const StatusOptions &options, Cluster *reached) {
     try {
-        const char *variable = std::getenv("PGHOST");
-        const std::string named = options.conninfo.get("host"), host = named.empty() && variable ? variable : named;
         if (os::is_root() && !options.conninfo.get("user").empty()) // reading the files would give up root's login
             return {};
-        if (reached ? !reached->is_local() : !host.empty() && !is_socket(host))
+        if (reached ? !reached->is_local() : !names_this_host(options.conninfo))
             return {};
         const std::string directory = reached ? reached->connect().session.value("SHOW data_directory") : "";
         return options.find_unfinished(find_local_server(directory));
@@ -230,6 +233,9 @@ View look_with_journals(const StatusOptions &options) {
         return view;
     } catch (const Failure &failure) {
         const std::vector<UnfinishedCommand> unfinished = unfinished_here(options, nullptr);
+        if (unfinished.empty() && failure.status() == exit_unreachable && !failure.sqlstate().starts_with("28") && failure.hint() != not_a_member_hint &&
+            names_this_host(options.conninfo))
+            throw Failure(failure.what(), (failure.hint().empty() ? "" : failure.hint() + " ") + hint_for_stopped_server, failure.status());
         if (unfinished.empty())
             throw;
         throw Failure(failure.what() + ("\n" + unfinished.front().text), unfinished.front().hint, failure.status());
@@ -321,6 +327,9 @@ std::string format_status(const View &view, const Health &health) {
     text += format_fixes(view.verdicts);
     if (const std::string time = expected_failover_time(view.verdicts); !time.empty())
         text += "  expected failover time: " + time + "\n";
+    if (const Answer &last = view.last_failover; last.rows() > 0)
+        text += "  last failover: " + last.text(0, "moment") + " (" + last.text(0, "age") + " ago), from " + last.text(0, "old_primary") + " to " +
+                last.text(0, "new_primary") + "; see \"pg_hactl events\"\n";
     text += format_backup_summary(view.backups);
     if (!view.second_backups.json.empty())
         text += "  second repository:\n" + format_backup_summary(view.second_backups, "    ");
@@ -341,6 +350,7 @@ std::string format_json(const View &view, const Health &health) {
                       {"members", json_from_server(view.members_json)},
                       {"troubles", json_from_server(view.troubles_json, Json::array())},
                       {"other_troubles", others},
+                      {"last_failover", json_from_server(view.last_failover.text(0, "json"))},
                       {"fitness", json_from_server(view.verdicts.json)},
                       {"backups", json_from_server(view.backups.json)},
                       {"second_backups", json_from_server(view.second_backups.json)}});

@@ -32,6 +32,7 @@ struct View {
     Answer cluster{{}, {}};              // one row of ha_cluster
     Answer members{{}, {}};              // rows of ha_members
     Answer troubles{{}, {}};             // rows of ha_health with a problem: of the member that was asked
+    Answer last_failover{{}, {}};        // at most one row of ha_failovers
     std::vector<Trouble> other_troubles; // of the other members; only status and watch query them
     Verdicts verdicts;
     BackupSummary backups, second_backups;

@@ -9,9 +9,11 @@
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
+#include "http/events.hpp"
 #include "last_wal.hpp"
 #include "member/kept_data.hpp"
 #include "os/files.hpp"
+#include "os/line_log.hpp"
 #include "restored_copy.hpp"
 
 #include <algorithm>
@@ -39,10 +41,26 @@ MemberJournal claim_member(const LocalServer &server, const StepRequest &request
     return journal;
 }
 
+// The server is stopped, and continues after the last number at its next start. A full disk must not stop the restore.
+void record_restore_event(const LocalServer &server, const StepRequest &request) try {
+    const std::string file = server.state_directory() + "/events";
+    const std::vector<std::string> lines = read_lines(file);
+    const ServerEvent last = parse_event(lines.empty() ? "" : lines.back()).value_or(ServerEvent{});
+    const std::string reason =
+        "\"pg_hactl restore --cluster\" on " + request.leader.name + " takes the cluster back in time";
+    if (last.number != 0 && last.code != "restore")
+        LineLog(file).append(event_line({last.number + 1, current_instant(), "restore", reason, last.to_role,
+                                         last.to_role, last.term, last.timeline, last.lsn, "", ""}) +
+                             "\n");
+} catch (const std::system_error &error) {
+    std::cerr << "WARNING:  " << error.what() << "\n";
+}
+
 StepReply retire_member(const LocalServer &server, const StepRequest &request) {
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
         stop_server({server, Purpose::step}, NoLock::procedure);
+        record_restore_event(server, request);
         if (os::exists(server.directory + "/pg_wal")) { // nothing has moved, and the claim may be old
             journal.outer = outer_directories(server.directory);
             write_journal(server, journal);
