@@ -28,6 +28,7 @@ std::vector<SessionSetting> settings_for(SessionUse use, int version) {
         {"idle_session_timeout", "0", clients},
         {"exit_on_error", "off", clients},
         {"exit_on_error", "on", {single_user}},
+        {"log_min_error_statement", "panic", {single_user}},
         {"temp_file_limit", "-1", {dump}},
         // A standby refuses serializable transactions, and a default role may lack a privilege.
         {"default_transaction_isolation", "read committed", clients},

@@ -11,16 +11,16 @@ use JSON::PP qw(decode_json);
 use PgHaBackup;
 use PgHaDebianHosts;
 use PgHaManual;
+use PgHaRootShell;
 use PgHaS3;
 use PgHaSafety;
-use PgHaTimeouts qw(scaled);
 use Test::More;
 
 PgHaBackup::skip_without_pgbackrest();
 plan(skip_all => 'needs SeaweedFS from conda-forge') if !$ENV{PG_HA_WEED};
 if (my $reason = PgHaDebianHosts::unavailable()) { plan(skip_all => $reason); }
 
-my $hosts = PgHaDebianHosts->new(limit => 1800);
+my $hosts = PgHaRootShell->new(limit => 1800);
 my $storage = "$hosts->{dir}/storage";
 mkdir $storage or die "$storage: $!\n";
 my $s3 = PgHaS3->new(dir => $storage, host => 'storage', address => '10.78.0.254', keys => { shop => 'secret' });
@@ -29,29 +29,16 @@ $hosts->{root}->spawn("$ENV{PG_HA_TMP}/weed.log", qw(setpriv --reuid=postgres --
     $s3->server_command);
 $hosts->start_over("$ENV{PG_HA_TMP}/logs");
 
-sub type {
-    my ($host, $command) = @_;
-    my $result = $hosts->run($host, "cd /etc; $command");
-    note("$host# $command\n$result->{text}");
-    is($result->{status}, 0, $command) or die "$result->{text}\n";
-    return $result->{text};
-}
-
-sub psql { my ($query) = @_; return qq{runuser -u postgres -- psql -XAtq -c "$query"}; }
-
-sub wait_for {
-    my ($host, $command, $pattern, $what) = @_;
-    my $deadline = time + scaled(120);
-    sleep 1 while $hosts->run($host, $command)->{text} !~ $pattern && time < $deadline;
-    return like(type($host, $command), $pattern, $what);
-}
+sub type { my (@arguments) = @_; return $hosts->type(@arguments); }
+sub psql { my ($query) = @_; return $hosts->psql($query); }
+sub wait_for { my (@arguments) = @_; return $hosts->wait_for(@arguments); }
 
 sub build {
     my ($host) = @_;
     $hosts->build($host, ($hosts->majors)[-1], $host eq 'db5' ? 'lost' : 'new');
     PgHaCluster::append($hosts->path($host, '/etc/hosts'), "$s3->{address} $s3->{host}\n");
     PgHaCluster::write_file($hosts->path($host, '/etc/s3.crt'), PgHaCluster::read_file($s3->certificate));
-    return PgHaCluster::write_file($hosts->path($host, '/etc/offsite.secrets'),
+    return PgHaCluster::write_file($hosts->path($host, '/root/offsite.secrets'),
         "s3-key=shop\ns3-key-secret=secret\ncipher-pass=kept in a safe\n");
 }
 
@@ -59,8 +46,8 @@ sub build {
 sub documented {
     my ($page, $heading) = @_;
     my $server = '--s3-endpoint ' . $s3->endpoint . ' -o repo1-storage-ca-file=/etc/s3.crt';
-    return map { $_->{text} =~ s/^sudo |\\\n *| +#.*//gr =~ s/(?=--s3-region)/$server /r
-            =~ s/(?=--all-hosts-lost)/--confirm main /r } PgHaManual::commands_of("docs/$page.md", $heading);
+    return map { s/(?=--s3-region)/$server /r =~ s/(?=--all-hosts-lost)/--confirm main /r }
+        $hosts->printed("docs/$page.md", $heading);
 }
 
 build('db5');
@@ -85,7 +72,7 @@ build($_) for qw(db1 db2 db3);
 my ($restore, $create, $join) = documented('restore', 'After the loss of all hosts');
 my $output = type('db1', $restore);
 manual_shows('docs/restore.md', 'the server is stopped', $output =~ s/[(].* ago[)]/(2 hours ago)/gr);
-like($output, qr/^  \Q$create\E$/m, 'the restore prints the next command');
+like($output, qr/^  \Q${\ $create =~ s{^sudo }{}r }\E$/m, 'the restore prints the next command');
 like(type('db1', $create), qr/8 full backups.* 365d .*is encrypted.*archives its WAL again/s,
     'the stanza keeps its retention');
 type($_, $join) for qw(db2 db3);

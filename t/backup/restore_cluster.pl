@@ -58,6 +58,8 @@ like(PgHaCluster::read_file($cluster->secret($_)), qr{\A(?!\Q$old_id\E).*\Q$keys
     "$_ has a new ID, and the old keys")
     for $cluster->names;
 is(scalar(my @old = $cluster->old_directories), 3, 'each member keeps its old data');
+is($cluster->sql($_, q{SELECT count(*) FROM ha_events WHERE code = 'restore'}) > 0, 1, "$_ has an event of the restore")
+    for $cluster->names;
 end_short_form();
 $cluster->hactl_says('paris', 0, qr{finished earlier}, 'a repetition changes nothing',
     $cluster->restore_arguments($time));

@@ -95,8 +95,11 @@ $cluster->sql($third, 'DROP TABLE orders');
 my $output = $cluster->hactl_says($standby, 0, qr/as of/, 'the command prints instructions', qw(restore --to),
     $after_last_commit);
 manual_shows('docs/restore.md', qr/scratch server/, $output);
-my %words = (DATABASE => 'postgres', TABLE => 'orders', PRIMARY => "$dir -p " . $cluster->node($third)->{port});
-my @commands = map { s/\b(DATABASE|TABLE|PRIMARY)\b/$words{$1}/gr } $output =~ /^  (.*)$/mg;
+my %words = (DATABASE => 'postgres', TABLE => 'orders');
+my @commands = map { s/\b(DATABASE|TABLE)\b/$words{$1}/gr } $output =~ /^  (.*)$/mg;
+# These members share a host. t/hactl/incident.pl runs the line with its ssh and sudo.
+like($commands[1], qr/ pg_restore -1 -p ${\ $cluster->node($third)->{port} } /, "they name the primary's port");
+$commands[1] =~ s/ssh \S+ sudo -u \S+ pg_restore/pg_restore -h $dir/;
 isnt((PgHaCluster::run_command(60, 'sh', '-c', $commands[1] =~ s/-t orders/-t misspelled/r))[0], 0,
     'the copy of a table fails if its dump does');
 shell($_) for @commands;

@@ -158,6 +158,19 @@ sql("ALTER SYSTEM SET pg_ha.backup_verify_directory = '$dir/disk'");
 verify_says(1, qr{/disk/london.verify" exists, and is not a copy}, 'a directory of the user is refused');
 ok(unlink("$dir/disk/london.verify/mine"), 'and keeps its files');
 
+# -- indexes whose functions depend on the application's session
+sql(q{CREATE FUNCTION day_of(timestamptz) RETURNS date IMMUTABLE LANGUAGE sql AS 'SELECT $1::date'},
+    q{CREATE FUNCTION next_day(timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN day_of($1); END'},
+    q{SET TimeZone = 'Asia/Tokyo'; CREATE TABLE visits AS SELECT timestamptz '2026-01-01 20:00+00' AS at;
+        CREATE INDEX by_day ON visits (day_of(at)); CREATE INDEX ON visits (next_day(at))});
+verify_says(0, qr/has passed/, 'they do not fail a good backup');
+sql(q{CREATE FUNCTION compare(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($1, $2)'},
+    'CREATE OPERATOR CLASS own FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 compare(int, int)',
+    'CREATE TABLE unsorted AS SELECT generate_series(1, 3) AS n; CREATE INDEX reversed ON unsorted (n own, day_of(NULL))',
+    q{CREATE OR REPLACE FUNCTION compare(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($2, $1)'});
+verify_says(1, qr/"reversed"/, 'control: the order of such an index is still checked');
+sql('DROP TABLE unsorted');
+
 # -- an index whose pages have valid checksums, but lack a row
 sql('CREATE TABLE broken (n int PRIMARY KEY)',
     map { "UPDATE pg_index SET indisready = $_ WHERE indrelid = 'broken'::regclass" . ($_ eq 'true' ? '' : ';

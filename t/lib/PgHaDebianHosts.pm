@@ -25,7 +25,7 @@ my %address = ((map { $_ => '10.78.0.' . s/db//r } @servers), witness => '10.78.
 my $client = '10.78.0.254';
 my $command_timeout = 600;
 my @instances;
-my @environment = qw(env -i --default-signal -C / PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C);
+my @environment = qw(env -i --default-signal -C /root PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C);
 
 my $install_programs = <<'END';
 programs=$1 tree=$2 witness=$3
@@ -191,7 +191,7 @@ sub spawn {
         qw(bash -O failglob -c), $command or POSIX::_exit(127);
 }
 
-# Runs a line of root's shell on a host. Returns {status, out, text, was_signaled}, where text includes the errors.
+# Runs a line of root's shell in root's home. Returns {status, out, text, was_signaled}, where text includes the errors.
 # An interruption {signal, and text, lines or ms} sends that signal to the process group, after that output or time.
 sub run {
     my ($self, $name, $command, $interruption) = @_;

@@ -20,11 +20,8 @@ my $hosts = PgHaDebianHosts->new(limit => 1700);
 my ($old, $new) = $hosts->majors;
 my ($walk, $site);
 
-# The hosts have their packages already, and no sudo.
-my $stand_ins = <<'END';
-apt() { :; }
-sudo() { if [ "$1" = -u ]; then runuser -u "$2" -- "${@:3}"; else env "$@"; fi; }
-END
+# The hosts have their packages already.
+my $stand_ins = "apt() { :; }\n";
 
 sub start_over {
     my ($name) = @_;

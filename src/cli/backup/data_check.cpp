@@ -14,6 +14,13 @@ namespace {
 
 constexpr std::size_t report_bytes_max = 2000;
 
+// Such a function may depend on the application's time zone or search_path. So only the index's structure is checked,
+// and pg_amcheck, which would compare it with its table, skips it as invalid.
+const std::string calls_users_function =
+    " WHERE indisvalid AND indexrelid IN (SELECT objid FROM pg_depend JOIN pg_class c ON c.oid = objid"
+    " WHERE classid = 'pg_class'::regclass AND refclassid IN ('pg_proc'::regclass, 'pg_operator'::regclass)"
+    " AND relkind = 'i' AND relpersistence <> 't' AND relam = 403)";
+
 // The restored catalogs must neither run code in pg_amcheck's sessions, nor make them fail or wait.
 std::size_t prepare_for_check(PrivateServer &server) {
     const std::string prepared = server.data_directory() + "/pg_twophase/";
@@ -25,8 +32,12 @@ std::size_t prepare_for_check(PrivateServer &server) {
         server.query_names("SELECT datname AS name FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
     // pg_amcheck installs the current amcheck, but does not update an older one.
     for (const std::string &database : databases)
-        server.run_single_user("UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE",
-                               database);
+        server.run_single_user(
+            "UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE\n"
+            "CREATE EXTENSION amcheck SCHEMA pg_catalog\n"
+            "CREATE TEMP TABLE checked AS SELECT count(bt_index_check(indexrelid)) FROM pg_index" +
+                calls_users_function + "\nUPDATE pg_index SET indisvalid = false" + calls_users_function,
+            database);
     return databases.size();
 }
 

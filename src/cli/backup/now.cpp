@@ -16,6 +16,7 @@
 #include "record.hpp"
 #include "restore_point.hpp"
 #include "second_option.hpp"
+#include "site_settings.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -79,6 +80,7 @@ public:
         try {
             host_.claim();
             finish_first_checkpoint();
+            record_settings();
             if (!copy(type_for(read_stanza(repository_))))
                 copy("full");
             confirm();
@@ -106,6 +108,11 @@ private:
             return options_.type;
         std::cerr << "taking a full backup, because backup " << base->label << " is incomplete\n";
         return "full";
+    }
+
+    // A full disk must not prevent the backup.
+    void record_settings() try { record_site_settings(host_.local()); } catch (const std::system_error &error) {
+        warn(std::string("the backup may lack the current settings: ") + error.what());
     }
 
     // pgBackRest refuses a control file of an earlier timeline, and the first checkpoint after a promotion is spread.

@@ -146,6 +146,8 @@ std::string pgbackrest_message(const std::string &output) {
     std::string message;
     std::istringstream lines(output);
     for (std::string line; std::getline(lines, line);) {
+        if (const std::size_t ciphertext = line.find("Salted__"); ciphertext != std::string::npos) // OpenSSL's mark
+            line.replace(ciphertext, std::string::npos, "(encrypted)");
         const std::string_view text = os::trim_blanks(std::string_view(line).substr(line.starts_with("P00 ") ? 4 : 0));
         if (!text.empty() && message.size() < message_bytes_max)
             message.append(message.empty() ? "" : "\n  ").append(text.substr(0, message_bytes_max));

@@ -51,6 +51,12 @@ std::optional<RestorePoint> try_restore_point(Cluster &cluster, Connection prima
     primary.session.set_answer_timeout(answer_timeout);
     const std::string name = "pg_ha_" + std::to_string(current_instant());
     try {
+        if (primary.session.value(
+                "SELECT current_setting('archive_mode') = 'off' OR current_setting('archive_command') = $1",
+                {archive_command_when_off}) == "t")
+            throw Failure("the primary does not archive its WAL, because backups are off",
+                          "Run \"pg_hactl backup setup\" first. To refresh a copy of another cluster, see \"A copy for "
+                          "tests\" in docs/restore.md.");
         const Answer point = cluster.call(primary, "restore_point", {name});
         const std::string segment = point.text(0, "segment");
         if (wait_until_archived(primary.session, repository, info, segment))

@@ -350,6 +350,7 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
     const auto is_lost = [&](const std::string &id) { return !read_repository(repository.state_directory, id); };
     if (!is_second && is_lost(current_id) && is_lost(other_id) && (setup.take_over || archiving.members.size() == 1))
         end_lost_second_repository(cluster);
+    os::remove_tree(repository.state_directory + restored_site_mark); // a later create must not turn these backups off
     switch_to_repository(cluster, archiving, repository, retention_seconds);
     if (archiving.needs_restart && !setup.no_restart)
         turn_archive_mode_on(server);
@@ -425,6 +426,14 @@ int run_backup_setup(BackupSetup setup) {
     return setup.attach ? attach_repository(setup, server) : set_up_backups(setup, server);
 }
 
+void wait_for_restored_config(Cluster &cluster) try {
+    wait_for_none([&cluster] { return cluster_timeline(cluster) == 0 ? "there is no primary" : ""; },
+                  {std::chrono::minutes(1)});
+    wait_for_config(cluster, "the configuration is restored, but ");
+} catch (const Failure &failure) {
+    throw Failure(failure.what(), "Correct a setting with \"pg_hactl config set\", and run the same command again.");
+}
+
 void check_setup_arguments(const CommandLine &line, const BackupSetup &setup) {
     const bool is_bare = setup.off || setup.detach;
     const std::string mode = setup.off ? "--off" : setup.detach ? "--detach" : "--attach";
@@ -460,14 +469,19 @@ void check_can_take_over(const LocalServer &server) {
 
 void take_over_backups(const LocalServer &server) {
     Cluster cluster(server.conninfo());
-    wait_for_none([&cluster] { return cluster_timeline(cluster) == 0 ? "there is no primary" : ""; },
-                  {std::chrono::minutes(1)});
-    wait_for_config(cluster); // the restored one
+    wait_for_restored_config(cluster);
     BackupSetup setup;
     setup.take_over = true;
     set_up_backups(setup, server);
     archive_restore_point(cluster, host_repository(server));
     std::cout << "The cluster archives its WAL again.\n";
+}
+
+void finish_copy_of_site(const LocalServer &server) {
+    Cluster cluster(server.conninfo());
+    wait_for_restored_config(cluster);
+    turn_backups_off(server, Which::first);
+    restart_pending_servers(server.conninfo());
 }
 
 Action backup_setup_command(CommandLine &line) {

@@ -193,7 +193,7 @@ int run_drill(const DrillOptions &options) {
     const std::string first = before.cluster.text(0, "primary_name");
     Conninfo writer = cluster.client_conninfo();
     const bool own_login = writer.text() == options.conninfo.text();
-    writer.set("target_session_attrs", "read-write");
+    writer.set("target_session_attrs", "primary");
     const bool routed = !options.router.text().empty();
     const Conninfo clients_login = routed ? through_router(writer, options.router, before.cluster.text(0, "cluster_id")) : writer;
     if (routed)

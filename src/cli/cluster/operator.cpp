@@ -109,13 +109,13 @@ bool ask_to_hand_over(Cluster &cluster, Connection &member, const char *operatio
 }
 
 // Prints and returns what the readiness checks have found.  Without a `successor`, any standby may take over.
-std::vector<std::string> warn_of_readiness(Connection &server, const std::string &successor) {
+std::vector<std::string> warn_of_readiness(Connection &server, const std::string &successor, const std::string &expected_defect = "") {
     std::vector<std::string> warnings;
     const auto cluster = server.session.try_ask("SELECT * FROM " + server.schema + "ha_cluster");
     if (!cluster)
         return warnings;
     for (const DefectiveMember &member : defective_members(read_verdicts(server.session, server.schema, *cluster))) {
-        const auto code = std::ranges::find_if(member.codes, is_readiness_code);
+        const auto code = std::ranges::find_if(member.codes, [&](const std::string &one) { return is_readiness_code(one) && one != expected_defect; });
         const bool stays_standby = !successor.empty() && member.name != successor && member.name != server.name;
         if (code == member.codes.end() || (stays_standby && std::ranges::count(member.codes, "cannot_log_in") == 0))
             continue;
@@ -304,7 +304,7 @@ void set_end_lock_holders(Session &session, bool value) {
     session.ask("SELECT pg_catalog.set_config(name, $1, false) FROM pg_catalog.pg_settings WHERE name = 'pg_ha.end_lock_holders'", {value ? "on" : "off"});
 }
 
-void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders) {
+void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders, const std::string &expected_defect) {
     std::optional<Connection> asked;
     std::exception_ptr no_login; // at the primary, if a standby relays the request
     try {
@@ -318,7 +318,7 @@ void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders
         no_login = std::current_exception();
     }
     const std::vector<Address> servers = live_servers(*asked);
-    warn_of_readiness(*asked, to);
+    warn_of_readiness(*asked, to, expected_defect);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
     if (ends_lock_holders)
         set_end_lock_holders(asked->session, true);

@@ -33,7 +33,8 @@ struct OrderOptions {
 int run_order(const OrderOptions &options); // throws Failure
 
 // Returns when the new primary accepts writes. `to`: its name; empty: the best standby. Throws Failure.
-void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders);
+// It does not warn of the `expected_defect`, which the caller is about to fix.
+void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders, const std::string &expected_defect = "");
 
 // Sets pg_ha.end_lock_holders for the session's switchover or its check. A server without the setting ends them anyway.
 void set_end_lock_holders(Session &session, bool value);

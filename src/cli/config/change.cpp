@@ -44,7 +44,8 @@ struct Outcome {
 };
 
 // A failover meanwhile only delays the answer.
-Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool with_parts = false) {
+Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool with_parts = false,
+                          const char *lead = stored_change_lead) {
     std::optional<Outcome> outcome;
     const auto obstacle = [&]() -> std::string {
         Connection primary = cluster.primary();
@@ -58,8 +59,8 @@ Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool wit
     wait_for_none(
         obstacle,
         {apply_timeout,
-         R"("pg_hactl config show" reports each member's state, and "pg_hactl config undo" reverts the change.)",
-         "the change is stored, but ", true});
+         R"("pg_hactl config show" reports each member's state, and "pg_hactl config undo" reverts the change.)", lead,
+         true});
     return std::move(outcome).value();
 }
 
@@ -168,7 +169,7 @@ int report_change(Cluster &cluster, const ConfigVersion &before, const std::stri
                         (version == before.number ? "nothing changed: version " : "version ") + version);
 }
 
-void wait_for_config(Cluster &cluster) { wait_until_loaded(cluster, "0"); }
+void wait_for_config(Cluster &cluster, const char *lead) { wait_until_loaded(cluster, "0", false, lead); }
 
 Overrides config_overrides(Cluster &cluster) {
     Overrides overrides;

@@ -47,7 +47,8 @@ int report_change(Cluster &cluster, const ConfigVersion &before, const std::stri
                   const std::optional<Intent> &intent = std::nullopt);
 
 // Waits until every live member has loaded the newest version.
-void wait_for_config(Cluster &cluster);
+inline constexpr const char *stored_change_lead = "the change is stored, but ";
+void wait_for_config(Cluster &cluster, const char *lead = stored_change_lead); // `lead` begins the error message
 
 // Pairs of a member and a cluster-wide setting for which it has its own value. Empty if this login cannot find out.
 using Overrides = std::set<std::pair<std::string, std::string>>;

@@ -4,6 +4,7 @@
 #include "backup_checks.hpp"
 #include "checkup.hpp"
 #include "cli/command/command_line.hpp"
+#include "cli/host/host_software.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/clone_source.hpp"
 #include "cli/host/host_member.hpp"
@@ -177,6 +178,8 @@ void check_running(const LocalServer &server, Report &report) {
     check_other_archiver(servers.front(), report);
     if (const std::string warning = unlogged_warning(unlogged_tables(here)); !warning.empty())
         report.note("With pg_ha, " + warning);
+    for (const std::string &text : missing_locales(here))
+        report.find("locales", view.asked, text, locale_hint);
     check_routers(servers, report);
     check_router_key(servers.front(), server.directory, report);
     if (const std::string unit = stopped_router_unit(server); !unit.empty())

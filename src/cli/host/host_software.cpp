@@ -56,30 +56,6 @@ void check_tls_files(const ReadSetting &planned, const std::string &data_directo
     }
 }
 
-bool has_locale(const std::string &name) {
-    const locale_t locale = ::newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, name.c_str(), nullptr);
-    if (locale != nullptr)
-        ::freelocale(locale);
-    return locale != nullptr;
-}
-
-void compare_locales(Session &source) {
-    constexpr const char *hint = "Install it, for example with locale-gen.";
-    const Answer used = source.ask(
-        "SELECT name, pg_catalog.string_agg(DISTINCT datname::text, ', ') AS databases,"
-        " pg_catalog.bool_or(datname = 'postgres') AS needed"
-        " FROM pg_catalog.pg_database, pg_catalog.unnest(ARRAY[datcollate, datctype]) name GROUP BY name ORDER BY 1");
-    for (std::size_t row = 0; row < used.rows(); row++) {
-        if (has_locale(used.text(row, "name")))
-            continue;
-        const std::string text = "this host lacks the locale \"" + used.text(row, "name") +
-                                 "\", so these databases cannot be opened here: " + used.text(row, "databases");
-        if (used.is_true(row, "needed"))
-            throw Failure(text, hint);
-        std::cerr << "WARNING:  " << text << "\nHINT:  " << hint << "\n";
-    }
-}
-
 // The role may not log in to every database, so it is not known which extensions are in use.
 void compare_extensions(Session &source) {
     const std::string directory = extension_directory();
@@ -115,8 +91,37 @@ void check_needed_files(const ReadSetting &planned, const std::string &data_dire
     refusals.raise();
 }
 
+bool has_locale(const std::string &name) {
+    const locale_t locale = ::newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, name.c_str(), nullptr);
+    if (locale != nullptr)
+        ::freelocale(locale);
+    return locale != nullptr;
+}
+
+std::vector<std::string> missing_locales(Session &source) {
+    const Answer used = source.ask(
+        "SELECT name, pg_catalog.string_agg(DISTINCT datname::text, ', ') AS databases,"
+        " pg_catalog.bool_or(datname = 'postgres') AS needed"
+        " FROM pg_catalog.pg_database, pg_catalog.unnest(ARRAY[datcollate, datctype]) name GROUP BY name ORDER BY 1");
+    std::vector<std::string> texts;
+    for (std::size_t row = 0; row < used.rows(); row++) {
+        if (has_locale(used.text(row, "name")))
+            continue;
+        texts.push_back("this host lacks the locale \"" + used.text(row, "name") +
+                        "\", so these databases cannot be opened here: " + used.text(row, "databases"));
+        if (used.is_true(row, "needed"))
+            throw Failure(texts.back(), locale_hint);
+    }
+    return texts;
+}
+
+void warn_of_missing_locales(Session &source) {
+    for (const std::string &text : missing_locales(source))
+        std::cerr << "WARNING:  " << text << "\nHINT:  " << locale_hint << "\n";
+}
+
 void compare_software(Session &source) {
-    compare_locales(source);
+    warn_of_missing_locales(source);
     compare_extensions(source);
 }
 

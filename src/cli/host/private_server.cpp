@@ -245,7 +245,7 @@ void PrivateServer::run_single_user(const std::string &statements, const std::st
         fail("open", script);
     const os::Ran ran = os::run(server, os::Echo::off, {}, os::Family::single, std::chrono::years(1), input.get());
     if (ran.status != 0)
-        throw Failure("could not open the restored database \"" + database + "\": " + os::last_lines(ran.output));
+        throw Failure("error in the restored database \"" + database + "\": " + os::last_lines(ran.output));
 }
 
 // Names in shared catalogs may have any encoding, so they pass as bytes.

@@ -3,6 +3,7 @@
 
 #include "cli/backup/setup.hpp"
 #include "cli/cluster/unlogged_tables.hpp"
+#include "cli/host/host_software.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
@@ -274,6 +275,8 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         session = wait_for(server);
     if (session && !member && !running)
         warn_of_unlogged_tables(*session);
+    if (session && !member)
+        warn_of_missing_locales(*session);
     if (member || (session && is_member(*session)))
         std::cout << server.name() << " is a member of a cluster already\n";
     else
@@ -330,7 +333,7 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
         may_rejoin = is_standby_without_stream(members);
         return cluster.get(0, "primary_name") && cluster.is_true(0, "quorum");
     };
-    if (!options.takes_over_backups) // the status would ask for the setup that follows
+    if (options.shows_status)
         wait_and_show(server, "no primary", has_primary);
     if (options.checks_address && !waits && !may_rejoin) {
         connect_to_own_address(server);
@@ -345,11 +348,18 @@ int run_create(CreateOptions options) {
         options.settings.emplace("port", *port);
     if (options.takes_over_backups)
         check_can_take_over(server);
+    const std::string mark = server.state_directory() + restored_site_mark;
+    const bool is_restored = os::exists(mark);
+    options.shows_status = !is_restored && !options.takes_over_backups; // it would ask for the steps that follow
     const bool waits = create_cluster(options, server);
     if (!options.keeps_config_local)
         share_configuration(Steps(options.dry_run), server);
     if (options.takes_over_backups)
         Steps(options.dry_run).take("take over the backups that it was restored from", [&] { take_over_backups(server); });
+    else if (is_restored)
+        Steps(options.dry_run).take("turn the restored backups off, because this is a copy", [&] { finish_copy_of_site(server); });
+    if (!options.dry_run)
+        os::remove_tree(mark);
     set_up_router(Steps(options.dry_run), server, options);
     if (options.dry_run)
         return exit_done;

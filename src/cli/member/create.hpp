@@ -14,6 +14,7 @@ struct CreateOptions : SetupOptions {
     std::string cluster_name; // empty: as it is
     bool keeps_config_local = false;
     bool takes_over_backups = false;
+    bool shows_status = true;
 };
 bool create_cluster(const CreateOptions &options, const LocalServer &server); // true: new settings wait for a restart; throws Failure
 int run_create(CreateOptions options);                                        // throws Failure

@@ -2,6 +2,7 @@
 #include "member_traces.hpp"
 
 #include "cli/backup/repository.hpp"
+#include "cli/backup/site_settings.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/member_settings.hpp"
 #include "driver/state_echo.hpp"
@@ -180,7 +181,7 @@ void remove_data_traces(const LocalServer &server) {
             os::move(slot, slot + ".tmp");
             os::remove_tree(slot + ".tmp");
         }
-    for (const char *name : {echo_file_name, "pg_ha.members", "pg_ha.lock", watermark_path})
+    for (const char *name : {echo_file_name, "pg_ha.members", "pg_ha.lock", watermark_path, site_settings_name})
         os::remove_tree(server.directory + "/" + name);
 }
 

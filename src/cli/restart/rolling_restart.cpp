@@ -38,7 +38,7 @@ struct RollingOptions {
     bool lose_slots = false;
     bool ends_lock_holders = false;
     bool dry_run = false;
-    bool restarts_sole_server = false; // although its clients have to wait
+    bool is_for_setup = false; // of backups; it also restarts a sole server, although its clients have to wait
 };
 
 constexpr const char *repeat_hint = "Run the same command again afterwards: it continues where it stopped.";
@@ -250,7 +250,7 @@ bool RollingRestart::relieve_primary(const Survey &survey) {
                       "when it is the primary again. "
                       "To give them up, add --accept-slot-loss.");
     try {
-        switch_over(cluster_, "", options_.ends_lock_holders);
+        switch_over(cluster_, "", options_.ends_lock_holders, options_.is_for_setup ? "cannot_archive" : "");
     } catch (const Failure &failure) {
         const Answer members = failure.sqlstate() == sqlstate::order_refused ? look(cluster_).members : Answer{{}, {}};
         for (std::size_t row = 0; row < members.rows(); row++)
@@ -426,7 +426,7 @@ int RollingRestart::run() {
         Connection named = cluster_.connect();
         warn_of_unlogged_tables(named.session);
     }
-    if (options_.restarts_sole_server && survey.servers.size() == 1) {
+    if (options_.is_for_setup && survey.servers.size() == 1) {
         take(survey, {StepKind::restart, survey.servers.front().name});
         return exit_done;
     }
@@ -456,7 +456,7 @@ int RollingRestart::run() {
 int restart_pending_servers(const Conninfo &conninfo) {
     RollingOptions options;
     options.conninfo = conninfo;
-    options.restarts_sole_server = true;
+    options.is_for_setup = true;
     return RollingRestart(options).run();
 }
 

@@ -285,6 +285,11 @@ void ClusterRestore::announce() const {
     if (!plan_)
         return;
     print_warnings(*plan_);
+    if (plan_->backup.libraries.empty())
+        std::cerr
+            << "WARNING:  another tool took backup " << plan_->backup.label << ". If the time is before \"pg_hactl "
+            << "create\", the restore is refused after its first step\nHINT:  For such a time, omit --cluster, or "
+            << "follow docs/manual-restore.md.\n";
     if (options_.overrides.second.is_given && journal_.time == latest_time)
         std::cerr << "WARNING:  the second repository lacks the commits that have not been copied to it yet\n";
     std::string names;

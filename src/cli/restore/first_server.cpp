@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "first_server.hpp"
 
+#include "cli/backup/setup.hpp"
 #include "cli/backup/staging.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/host/host_member.hpp"
@@ -9,6 +10,7 @@
 #include "cli/procedure/procedure.hpp"
 #include "confirmation.hpp"
 #include "journal.hpp"
+#include "lost_settings.hpp"
 #include "member/kept_data.hpp"
 #include "os/files.hpp"
 #include "restored_copy.hpp"
@@ -23,8 +25,8 @@ namespace {
 CheckedHost check_is_new_host(const LocalServer &server) {
     if (os::exists(server.secret_file()) || find_host_member(server))
         throw Failure(server.name() + " is a member of a cluster",
-                      "Omit --all-hosts-lost. If the member is beyond repair, stop it, and move its data and state "
-                      "directories away.");
+                      "To restore that cluster, omit --all-hosts-lost. To refresh a copy for tests, or to replace a "
+                      "member that is beyond repair, see \"A copy for tests\" in docs/restore.md.");
     if (holds_data(server))
         throw Failure(server.name() + " holds data",
                       "If this command has restored it, continue with \"pg_hactl create\". Otherwise stop it, and "
@@ -64,7 +66,7 @@ private:
     void choose_repository();
     void check_copy() const;
     void make_copy();
-    void install() const;
+    void install();
 
     const ClusterRestoreOptions &options_;
     LocalServer server_;
@@ -162,12 +164,15 @@ void FirstServerRestore::make_copy() {
         install_repository(repository_, repository_.state_directory);
 }
 
-void FirstServerRestore::install() const {
+void FirstServerRestore::install() {
     const std::string copy = restored_copy_directory(server_);
     if (plan_) {
+        for (const std::string &warning : return_lost_settings(server_, copy))
+            warn(warning);
         finished_copy(copy, server_.directory, tablespaces_here(copy)).fill_outer_directories();
         stop_server(check_is_new_host(server_), NoLock::no_cluster);
         check_is_new_host(server_);
+        os::write_file(repository_.state_directory + restored_site_mark, "");
         set_new_server_aside(server_.directory);
     }
     ServerData{copy}.install_all(os::real_path(server_.directory));
@@ -179,7 +184,7 @@ void FirstServerRestore::report() const {
     std::cout << "\nThe data is restored, and the server is stopped.\n"
               << "If the old cluster is permanently lost, begin a new one that continues its backups:\n"
               << "  pg_hactl create --take-over" << place << "\n"
-              << "For a copy beside the old cluster, omit --take-over.\n";
+              << "For a copy beside the old cluster, omit --take-over. That turns the copy's backups off.\n";
 }
 
 Json FirstServerRestore::details() const {

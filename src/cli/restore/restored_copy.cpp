@@ -2,6 +2,7 @@
 #include "restored_copy.hpp"
 
 #include "cli/backup/recovery.hpp"
+#include "cli/host/host_software.hpp"
 #include "cli/host/programs.hpp"
 #include "copy_checks.hpp"
 #include "journal.hpp"
@@ -82,6 +83,12 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
                  .host = &server});
     if (options.is_beside_member)
         check_can_be_member(recovery, options.role);
+    for (const std::string &locale :
+         recovery.query_names("SELECT DISTINCT unnest(ARRAY[datcollate, datctype])::name AS name FROM pg_database"))
+        if (!has_locale(locale))
+            std::cerr << "WARNING:  this host lacks the locale \"" << locale
+                      << "\", so a restored database cannot be opened"
+                      << "\nHINT:  " << locale_hint << "\n";
     recovery.discard();
     recovery.restore_auto_conf();
     os::sync_trees(directories_of(copy)); // the server has flushed nothing

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "scratch_restore.hpp"
 
+#include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/recovery.hpp"
 #include "cli/backup/restore_point.hpp"
 #include "cli/backup/scratch.hpp"
+#include "cli/command/refusals.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/json.hpp"
 #include "driver/repository_file.hpp"
@@ -72,14 +74,29 @@ private:
     RestoreGoal goal_;
 };
 
-std::string instructions(const ScratchRestoreOptions &options, const Conninfo &login) {
+// Only the primary's own host is sure to admit a superuser.
+std::string restore_on_primary(const LocalServer &host) {
+    std::string place = "ssh PRIMARY ", port = host.conninfo().get("port");
+    Refusals().check([&] {
+        Connection local = Cluster(host.conninfo()).connect();
+        const Answer primary = local.session.ask("SELECT *, " + local.schema + "ha_is_primary() AS here FROM " +
+                                                 local.schema + "ha_primary()");
+        if (primary.get(0, "host")) {
+            place = primary.is_true(0, "here") ? "" : "ssh " + shell_argument(primary.text(0, "host")) + " ";
+            port = primary.text(0, "port");
+        }
+    });
+    return place + "sudo -u " + shell_argument(system_user_name()) + " pg_restore -1 -p " + port + " -d DATABASE";
+}
+
+std::string instructions(const ScratchRestoreOptions &options, const LocalServer &host, const Conninfo &login) {
     const std::string address = "-h " + shell_argument(login.get("host")) + " -p " + login.get("port") + " -U " +
                                 shell_argument(login.get("user"));
     const std::string place = (options.data_directory.empty() ? "" : " -D " + shell_argument(options.data_directory)) +
                               (options.parent.empty() ? "" : " --directory " + shell_argument(options.parent));
     return "\nConnect, as root or as the server's user:\n  psql " + address + " DATABASE\n" +
-           "Copy a dropped table back to the primary:\n  pg_dump " + address +
-           " -Fc -Z0 -t TABLE DATABASE | pg_restore -1 -h PRIMARY -d DATABASE\n" +
+           "Copy a dropped table back to the primary, as root:\n  pg_dump " + address +
+           " -Fc -Z0 -t TABLE DATABASE | " + restore_on_primary(host) + "\n" +
            "For a partitioned table, add -t for each partition, or no row is copied.\n" +
            "Then add the table to its publications, and recreate the views and foreign keys that referred to it.\n" +
            "Stop the scratch server and remove it:\n  pg_hactl restore --remove" + place + "\n";
@@ -138,7 +155,7 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
     else
         std::cout << "A scratch server has the data as of " << (time.empty() ? "the end of the archive" : time)
                   << " (backup " << recovered.backup.label << ", timeline " << plan.lineage.timeline << ").\n"
-                  << recovered.summary.text() << instructions(options, login);
+                  << recovered.summary.text() << instructions(options, host, login);
     return exit_done;
 }
 

@@ -191,6 +191,7 @@ TEST(BackupInfo, AnUnreadableRepositoryIsNotAnEmptyOne) {
     const std::string garbled =
         "[{\"status\": {\"code\": 99}, \"repo\": [{\"status\": {\"message\": \"Salted\xF0\x01\"}}]}]";
     EXPECT_NE(backup_refusal([&] { parse_info(garbled); }).find("Salted??"), std::string::npos);
+    EXPECT_EQ(pgbackrest_message("at line 1: Salted__x?7?\nHINT: a hint"), "at line 1: (encrypted)\n  HINT: a hint");
     for (const char *text : {"", "ERROR", "[{}]"})
         EXPECT_NE(backup_refusal([&] { parse_info(text); }), "") << text;
 }

@@ -3,6 +3,7 @@
 
 #include "admission.hpp"
 #include "config.hpp"
+#include "core/short_text.hpp"
 #include "member_files.hpp"
 #include "shared/compat.hpp"
 #include "shared/workers.hpp"
@@ -37,6 +38,7 @@ constexpr uint64 retry_interval_ns = 5 * second_ns;
 constexpr uint64 reload_timeout_ns = 5 * second_ns;
 constexpr uint64 start_timeout_ns = 10 * second_ns;
 constexpr uint64 stay_after_change_ns = 60 * second_ns;
+constexpr std::size_t cause_bytes_max = 200;
 
 Guest worker_guest = {};
 
@@ -76,6 +78,8 @@ public:
     void note_failure(const Refusal &failure) {
         retry_due_ns_ = boot_now_ns() + retry_interval_ns;
         drift_due_ns_ = boot_now_ns() + drift_interval_ns;
+        // The detail can quote a value.
+        cause_ = shortened(failure.what() + (failure.hint.empty() ? "" : ". " + failure.hint), cause_bytes_max);
         const std::string message =
             "pg_ha: could not apply the cluster's configuration: " + std::string(failure.what());
         if (std::exchange(logged_, message + failure.detail) != message + failure.detail && !ShutdownRequestPending)
@@ -91,7 +95,7 @@ public:
         const std::string version = "version " + std::to_string(stored_->number);
         std::string drift = drift_;
         if (!applied_)
-            drift = "could not apply " + version + "; its log has the reason";
+            drift = "could not apply " + version + ": " + cause_;
         else if (!loaded && drift.empty())
             drift = "has not loaded " + version + "; pg_file_settings shows errors in its files";
         ConfigStatus status = config_status();
@@ -140,7 +144,7 @@ private:
 
     std::optional<Version> stored_;
     bool applied_ = false;
-    std::string drift_, logged_;
+    std::string drift_, logged_, cause_;
     XLogRecPtr replayed_ = InvalidXLogRecPtr;
     uint32 changes_ = 0;
     uint64 drift_due_ns_ = 0, retry_due_ns_ = 0, reload_due_ns_ = 0;
