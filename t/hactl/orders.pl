@@ -25,7 +25,7 @@ if ($stage) {
 }
 
 $ctl->says(0, qr{Usage: pg_hactl $_ .*Exit status}s, "$_: --help", $_, '--help') for qw(switchover pause resume remove set);
-$ctl->says(4, qr{HINT}, "wrong command line: @$_", @$_) for ['remove'], [qw(switchover paris)], [qw(pause paris)], [qw(remove paris rome)];
+$ctl->says(4, qr{HINT}, "wrong command line: @$_", @$_) for ['remove'], [qw(switchover paris --to rome)], [qw(pause paris)], [qw(remove paris rome)];
 $ctl->says(4, qr{--rolling is missing.*^HINT}ms, 'wrong command line: restart', 'restart');
 $ctl->says(3, qr{Connection refused}, "$$_[0] of a cluster that is down", @$_, '-d', $all) for ['switchover'], ['pause'], [qw(remove rome)];
 
@@ -80,7 +80,7 @@ $cluster->wait_primary('london');
 # -- refused, and nothing has changed
 $cluster->sql('london', 'CREATE ROLE reader LOGIN');
 $ctl->says(1, qr{permission denied for function ha_pause}, 'an ordinary role', 'pause', '-d', $ctl->conninfo('paris') =~ s/user=postgres/user=reader/r);
-$ctl->says(1, qr{no member of the cluster is called "berlin".*^HINT}ms, 'to a stranger', qw(switchover --to berlin), through('paris'));
+$ctl->says(1, qr{no member of the cluster is called "berlin".*^HINT}ms, 'to a stranger', qw(switchover berlin), through('paris'));
 $ctl->says(1, qr{london is the primary already.*^HINT}ms, 'to itself', qw(switchover --to london), through('rome'));
 $ctl->says(1, qr{stop it first.*^HINT}ms, 'a member that runs is not removed', qw(remove rome), through('paris'));
 is($cluster->find_primary, 'london', 'london is still the primary');

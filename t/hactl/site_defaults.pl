@@ -13,6 +13,7 @@ use Test::More;
 my $cluster = PgHaCluster->new(encoding => 'LATIN1');
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
+local @ENV{qw(PGOPTIONS PGTZ)} = ('', 'default');    # PgBouncer refuses options, and the role has a time zone
 $cluster->start_all;
 is($cluster->sql('london', 'SHOW server_encoding'), 'LATIN1', 'the database is in LATIN1');
 

@@ -139,7 +139,7 @@ sub run_command {
     }
     waitpid $pid, 0;
     my $status = $? & 127 ? 128 + ($? & 127) : $? >> 8;
-    s/^  still working after \d+ s\r?\n//mg for values %text;    # where pg_hactl prints it depends on the machine's load
+    s/^  still working after \d+ s.*\n//mg for values %text;    # where pg_hactl prints it depends on the machine's load
     return ($status, $text{$out_read}, $text{$err_read});
 }
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# pg_hactl run for a test: to its end, or in the background to be interrupted.
+# pg_hactl run for a test: to its end, or in the background to be interrupted.  It always has the shell of an awkward
+# site: a strict umask, and variables that give its sessions unusual defaults.  A test's own variables take precedence.
 package PgHaCtl;
 
 use strict;
@@ -9,6 +10,19 @@ use PgHaCluster;
 use PgHaTimeouts qw(scaled);
 use Test::More;
 use Time::HiRes qw(sleep);
+
+my %awkward = (
+    PGAPPNAME => 'stray', PGCLIENTENCODING => 'LATIN1', PGDATESTYLE => 'SQL, DMY', PGTZ => 'Asia/Shanghai',
+    PGOPTIONS => join ' ', map {"-c $_"} qw(IntervalStyle=iso_8601 exit_on_error=on default_transaction_read_only=on
+        default_transaction_isolation=serializable quote_all_identifiers=on extra_float_digits=-15 array_nulls=off
+        search_path=nowhere bytea_output=escape),
+);
+
+sub command_line {
+    my ($self, @arguments) = @_;
+    my @variables = map {"$_=$awkward{$_}"} grep { !exists $ENV{$_} } sort keys %awkward;
+    return ('sh', '-c', 'umask 077 && exec env "$@"', 'sh', @variables, $self->{program}, @arguments);
+}
 
 sub new {
     my ($class, $cluster) = @_;
@@ -19,7 +33,7 @@ sub new {
 sub run {
     my ($self, @arguments) = @_;
     local $ENV{PGCONNECT_TIMEOUT} = 30;    # a busy machine is no subject here
-    return PgHaCluster::run_command(scaled(300), $self->{program}, @arguments);
+    return PgHaCluster::run_command(scaled(300), $self->command_line(@arguments));
 }
 
 # It ends with that status and says that; returns its standard output.
@@ -48,7 +62,7 @@ sub start {
         open STDIN, '<', '/dev/null';
         open STDOUT, '>', $log;
         open STDERR, '>&', \*STDOUT;
-        exec { $self->{program} } $self->{program}, @arguments or POSIX::_exit(127);
+        exec { 'sh' } $self->command_line(@arguments) or POSIX::_exit(127);
     }
     return $pid;
 }

@@ -11,6 +11,14 @@ use PgHaCluster;
 
 our @EXPORT_OK = qw(install_all invitation_of start_by_pg_ctl);
 
+# A site's event trigger must not keep a command from its work.
+my $no_ddl_by_pg_hactl = <<'END';
+CREATE FUNCTION forbid_ddl() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+    IF pg_catalog.current_setting('application_name') LIKE 'pg\_hactl%' THEN RAISE 'the site forbids DDL'; END IF;
+END$$;
+CREATE EVENT TRIGGER forbid_ddl ON ddl_command_start EXECUTE FUNCTION forbid_ddl();
+END
+
 sub invitation_of {
     my ($cluster, $name) = @_;
     return $cluster->must_run("$cluster->{bindir}/pg_hactl", 'invite', '-D', $cluster->data($name));
@@ -42,6 +50,7 @@ sub install_all {
     $cluster->must_run("$cluster->{bindir}/pg_hactl", 'create', $arguments->($first));
     $cluster->adopt($first);
     $cluster->sql($first, 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
+    $cluster->sql($first, $no_ddl_by_pg_hactl);
     PgHaCluster::write_file("$dir/invitation", invitation_of($cluster, $first));
     for my $name (@others) {
         $cluster->must_run("$cluster->{bindir}/pg_hactl", 'join', '127.0.0.1:' . $cluster->node($first)->{port},
