@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Members of the last release and of this one live in one cluster while it is updated, and again if the update is taken
-// back.  test/releases holds what releases 1.0 to 1.3 have written.  New fields may come, but what one says and stores has to
+// back.  test/releases holds what releases 1.0 to 1.5 have written.  New fields may come, but what one says and stores has to
 // be read and written here as it does it: then it can do the same with ours, which it reads as far as it knows.
 #include "driver/codec.hpp"
 #include "driver/outside.hpp"
@@ -27,6 +27,8 @@ const std::string last_release = PG_HA_SOURCE_DIR "/test/releases/1.0";
 const std::string release_1_1 = PG_HA_SOURCE_DIR "/test/releases/1.1";
 const std::string release_1_2 = PG_HA_SOURCE_DIR "/test/releases/1.2";
 const std::string release_1_3 = PG_HA_SOURCE_DIR "/test/releases/1.3";
+const std::string release_1_4 = PG_HA_SOURCE_DIR "/test/releases/1.4";
+const std::string release_1_5 = PG_HA_SOURCE_DIR "/test/releases/1.5";
 
 std::string content_of(const std::string &path) {
     std::ifstream in(path, std::ios::binary);
@@ -97,7 +99,8 @@ TEST_F(LastRelease, TheJournalOfARewindIsRead) {
 }
 
 TEST_F(LastRelease, EachMessageSince1_1IsDecodedAndEncodedToTheSameBytes) {
-    for (const auto &[release, count] : {std::pair(release_1_1, 10u), std::pair(release_1_2, 12u), std::pair(release_1_3, 12u)}) {
+    for (const auto &[release, count] : {std::pair(release_1_1, 10u), std::pair(release_1_2, 12u),
+                                         std::pair(release_1_3, 12u), std::pair(release_1_4, 2u)}) {
         std::ifstream frames(release + "/frames");
         std::set<std::size_t> kinds;
         for (std::string line; std::getline(frames, line);) {
@@ -111,12 +114,47 @@ TEST_F(LastRelease, EachMessageSince1_1IsDecodedAndEncodedToTheSameBytes) {
     }
 }
 
+// Equal bytes do not show that each value has reached its own field.
+TEST_F(LastRelease, TheSuccessorTheDefectAndTheKeepaliveOf1_4AreRead) {
+    std::ifstream frames(release_1_4 + "/frames");
+    std::string first, second;
+    frames >> first >> second;
+    const auto heartbeat = std::get<Heartbeat>(decode_message(from_hex(first)).value().body);
+    EXPECT_EQ(heartbeat.successor, NodeId{7});
+    EXPECT_EQ(heartbeat.self.fitness.value().defects, bit_of(Defect::cannot_archive));
+    const auto reply = std::get<HeartbeatReply>(decode_message(from_hex(second)).value().body);
+    EXPECT_TRUE(reply.from_keepalive);
+    EXPECT_FALSE(reply.follows);
+}
+
+// Throws if the release's heartbeat is unreadable.
+Outside outside_in_heartbeat_of(const std::string &release) {
+    const Message message = decode_message(content_of(release + "/heartbeat")).value();
+    return outside_board().said_by(std::get<Heartbeat>(message.body).self.id);
+}
+
 TEST_F(LastRelease, TheRelayedSwitchoverAndTheReadinessOf1_3AreRead) {
-    const std::optional<Message> message = decode_message(content_of(release_1_3 + "/heartbeat"));
-    ASSERT_TRUE(message);
-    const Outside said = outside_board().said_by(std::get<Heartbeat>(message->body).self.id);
+    const Outside said = outside_in_heartbeat_of(release_1_3);
     EXPECT_EQ(said.switchover, (RelayedSwitchover{9, Term{4}, NodeId{2}, "it lags"}));
     EXPECT_EQ(said.readiness, (SharedReadiness{{NodeId{3}}, {0, 1, 65535}, 7, true}));
+}
+
+TEST_F(LastRelease, TheLockHoldersAndTheSecondRepositoryOf1_4AreRead) {
+    Outside expected;
+    expected.switchover = RelayedSwitchover{9, Term{4}, NodeId{2}, std::nullopt, true};
+    expected.reserves_transactions = true;
+    expected.resources.set(Resource::copied_segments, 300);
+    expected.resources.set(Resource::copy_failures, 2);
+    EXPECT_EQ(outside_in_heartbeat_of(release_1_4), expected);
+}
+
+TEST_F(LastRelease, TheFailedLoginTheCheckpointAndTheSuccessorOf1_5AreRead) {
+    Outside expected;
+    expected.failed_role = "app";
+    expected.failed_database = "shop";
+    expected.checkpoint_redo = Lsn{0x5000028};
+    expected.successor = NodeId{3};
+    EXPECT_EQ(outside_in_heartbeat_of(release_1_5), expected);
 }
 
 // The files are those of a real server that was rewound after a failover.
