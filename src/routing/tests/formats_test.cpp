@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Router messages and commit marks between releases: 1.2 and 1.3, whose bytes are in test/releases; this one; and
+// Router messages and commit marks between releases: 1.2 to 1.5, whose bytes are in test/releases; this one; and
 // a later one, whose records have one more field.
 #include "routing/commit_mark.hpp"
-#include "samples_1_3.hpp"
+#include "samples_1_4.hpp"
 
 #include <gtest/gtest.h>
 
@@ -102,20 +102,24 @@ TEST(Release1_2, EachOfItsReportsIsReadable) {
     }
 }
 
-// Calls visit(sample, the same as 1.3 has written it).
-void for_each_record_of_1_3(auto visit) {
-    const std::map<std::string, std::string> records = written_by("1.3", "router_records");
-    std::size_t count = 0;
-    samples::for_each_record_of_1_3([&](const char *name, const auto &sample) {
-        SCOPED_TRACE(name);
-        count++;
-        visit(sample, records.at(name));
-    });
-    EXPECT_EQ(count, records.size());
+// Calls visit(sample, the same as its release has written it).
+void for_each_record_since_1_3(auto visit) {
+    const auto check_release = [&visit](const std::string &release, auto for_each_sample) {
+        const std::map<std::string, std::string> records = written_by(release, "router_records");
+        std::size_t count = 0;
+        for_each_sample([&](const char *name, const auto &sample) {
+            SCOPED_TRACE(release + " " + name);
+            count++;
+            visit(sample, records.at(name));
+        });
+        EXPECT_EQ(count, records.size()) << release;
+    };
+    check_release("1.3", [](auto check) { samples::for_each_record_of_1_3(check); });
+    check_release("1.4", [](auto check) { samples::for_each_record_of_1_4(check); });
 }
 
-TEST(Release1_3, ItsRecordsAreReadWhole) {
-    for_each_record_of_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
+TEST(ReleasesSince1_3, TheirRecordsAreReadWhole) {
+    for_each_record_since_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
         Type read;
         if constexpr (requires { Type::kind; })
             ASSERT_TRUE(decode_message(theirs, read));
@@ -126,8 +130,8 @@ TEST(Release1_3, ItsRecordsAreReadWhole) {
 }
 
 // A PoolReport differs in the length of its nested figures, which are also a sample.
-TEST(Release1_3, OurRecordsBeginWithItsBytes) {
-    for_each_record_of_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
+TEST(ReleasesSince1_3, OurRecordsBeginWithTheirBytes) {
+    for_each_record_since_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
         if constexpr (!std::same_as<Type, PoolReport>) {
             EXPECT_EQ(samples::bytes_with_kind(sample).substr(0, theirs.size()), theirs);
         }
