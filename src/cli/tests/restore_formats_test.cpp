@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The journals, requests and replies of a restore and of an upgrade between releases: 1.2 and 1.3, whose bytes are in
+// The journals, requests and replies of a restore and of an upgrade between releases: 1.2 to 1.5, whose bytes are in
 // test/releases; this one; and a later one.
 #include "client/failure.hpp"
 #include "os/files.hpp"
-#include "procedure_samples_1_3.hpp"
+#include "procedure_samples_1_4.hpp"
+#include "procedure_samples_1_5.hpp"
 
 #include <gtest/gtest.h>
 
@@ -47,15 +48,21 @@ TEST(RestoreFormats, Release1_2AndThisOneReadEachOther) {
     });
 }
 
-TEST(RestoreFormats, Release1_3AndThisOneReadEachOthersRestoresAndUpgrades) {
-    const auto check = []<class Type>(const std::string &file, const Type &sample) {
-        const auto theirs =
-            nlohmann::json::from_cbor(os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/1.3/" + file));
-        EXPECT_TRUE(write_record(read_record<Type>(theirs)) == write_record(sample)) << file;
-        EXPECT_TRUE(has_all_of(write_record(sample), theirs)) << file;
+// Returns a function that compares a sample with the file in which that release has written it.
+auto comparison_with(const std::string &release) {
+    return [release]<class Type>(const std::string &file, const Type &sample) {
+        const std::string path = PG_HA_SOURCE_DIR "/test/releases/" + release + "/" + file;
+        const auto theirs = nlohmann::json::from_cbor(os::read_whole_file(path));
+        EXPECT_TRUE(write_record(read_record<Type>(theirs)) == write_record(sample)) << path;
+        EXPECT_TRUE(has_all_of(write_record(sample), theirs)) << path;
     };
-    samples::for_each_restore_record_of_1_3(check);
-    samples::for_each_upgrade_record_of_1_3(check);
+}
+
+TEST(RestoreFormats, ReleasesSince1_3AndThisOneReadEachOthersRestoresAndUpgrades) {
+    samples::for_each_restore_record_of_1_3(comparison_with("1.3"));
+    samples::for_each_upgrade_record_of_1_3(comparison_with("1.3"));
+    samples::for_each_procedure_record_of_1_4(comparison_with("1.4"));
+    samples::for_each_procedure_record_of_1_5(comparison_with("1.5"));
 }
 
 TEST(RestoreFormats, AnOptionalKeyIsReadInBothDirections) {
