@@ -284,6 +284,28 @@ TEST_F(WalCopy, AnUpgradeDoesNotTakeTheStanzaOfAnotherCluster) {
     EXPECT_EQ(second_writer(), "another");
 }
 
+TEST_F(WalCopy, TheWriterOfAnEarlierReleaseIsReadWholeAndKeepsItsKeys) {
+    set_stanza(task.first, {17});
+    task.first.options = {{"repo1-retention-full", "2"}};
+    const std::map<std::string, std::optional<std::int64_t>> retentions = {{"1.4", std::nullopt}, {"1.5", 604800}};
+    for (const auto &[release, retention_seconds] : retentions) {
+        SCOPED_TRACE(release);
+        const std::string theirs = os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/" + release + "/pg_ha.writer");
+        store(task.first, "pg_ha.writer", theirs);
+        const StanzaWriter writer = read_writer(task.first, read_stanza(task.first)).value_or(StanzaWriter{});
+        EXPECT_EQ(writer.cluster, "bbec7e0cebc797cf47914bafab311221");
+        EXPECT_EQ(writer.retention, task.first.options);
+        EXPECT_EQ(writer.released_timeline, 3U);
+        EXPECT_EQ(writer.predecessors, std::set<std::string>{"8e14a159776e1c847a33c301bd803524"});
+        EXPECT_EQ(writer.retention_seconds, retention_seconds);
+
+        hand_over_stanza(task.first, writer.cluster, writer.cluster);
+        const Json ours = Json::parse(read_repository_file(task.first, "archive/main/17/pg_ha.writer").value_or(""));
+        for (const Json &change : Json::diff(Json::parse(theirs), ours))
+            EXPECT_EQ(change.at("op"), "add") << change;
+    }
+}
+
 // Release 1.3 takes the newest ID.conf for the cluster's repository, if the ID ends with 36 of these characters.
 TEST_F(WalCopy, Release13SeesOnlyTheFileOfTheFirstRepository) {
     os::make_directory(task.second.work_directory(), 0700);
