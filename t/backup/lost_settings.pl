@@ -71,7 +71,7 @@ subtest 'a copy on a small host' => sub {
     like($hosts->run('db4', $_)->{text}, qr/Lower shared_buffers/, "so does $_") for 'pg_hactl status', 'pg_hactl doctor';
     type('db4', 'pg_hactl config set shared_buffers=32MB');
     like(type('db4', 'pg_hactl create'), qr/backups and WAL archiving are off/, 'the repeated command turns backups off');
-    unlike($hosts->run('db4', 'pg_hactl doctor')->{text}, qr/^MEND +(?!failover)/m, 'the copy only lacks more members');
+    unlike($hosts->run('db4', 'pg_hactl doctor')->{text}, qr/^MEND ++(?!failover)|^[2-9] to fix/m, 'the copy only lacks more members');
     like(type('db4', 'pg_hactl restore --cluster --to latest --dry-run', 1), qr/backups are off\nHINT: .*refresh/,
         'a restore of the copy is refused with its cause');
     like(type('db4', $restore, 1), qr/HINT: .*To refresh a copy/, 'and so is the first command');

@@ -108,7 +108,7 @@ subtest 'backups begin on the first primary' => sub {
 
 subtest 'a dropped table' => sub {
     type('db1', 'pg_hactl backup now; sleep 1');
-    my $time = sql('db1', 'INSERT INTO orders VALUES (NULL); COMMIT; SELECT clock_timestamp()');
+    my $time = sql('db1', 'BEGIN; INSERT INTO orders VALUES (NULL); COMMIT; SELECT clock_timestamp()');
     sql('db1', 'DROP TABLE orders');
     my ($restore) = $hosts->printed('docs/restore.md', 'Getting a table back');
     my (undef, @commands) = type('db2', $restore =~ s/10 minutes ago/$time/r) =~ /^  (p.*)$/mg;

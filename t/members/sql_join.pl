@@ -95,9 +95,9 @@ $cluster->must_run('truncate', '-s', '8T', $sparse);
 is_refused($join, 'not enough space', 'too little disk space');
 unlink $sparse;
 
-chmod 0500, $cluster->data('paris') . '/..';
-is_refused($join, 'cannot write', 'a parent directory that cannot take the old data');
-chmod 0700, $cluster->data('paris') . '/..';
+chmod 0400, $cluster->data('paris') . '/postgresql.auto.conf';
+is_refused($join, 'cannot write .*postgresql.auto.conf', 'a configuration file that it could not write');
+chmod 0600, $cluster->data('paris') . '/postgresql.auto.conf';
 
 psql('paris', 'postgres', 'BEGIN', $join, 'ROLLBACK');
 $cluster->stop('paris');

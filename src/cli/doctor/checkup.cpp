@@ -365,21 +365,21 @@ void Report::attempt(const std::string &about, const std::function<void()> &chec
         check();
     } catch (const std::runtime_error &error) {
         os::leave_if_stopped();
-        if (std::ranges::count(looked_, about, &std::pair<std::string, std::string>::first) == 0)
-            look(about, "");
         const auto *failure = dynamic_cast<const Failure *>(&error);
         find(about, "", std::string("could not be checked: ") + error.what(), failure && !failure->hint().empty() ? failure->hint() : unchecked_hint);
     }
 }
 
 void Report::look(const std::string &about, const std::string &fine) {
-    looked_.emplace_back(about, fine);
+    if (std::ranges::count(looked_, about, &std::pair<std::string, std::string>::first) == 0)
+        looked_.emplace_back(about, fine);
     omitted_[about].insert(omitted_[""].begin(), omitted_[""].end());
 }
 
 void Report::omit(const std::string &about, const std::string &member) { omitted_[about].insert(member); }
 
 void Report::find(const std::string &about, const std::string &where, const std::string &text, const std::string &cure) {
+    look(about, ""); // only the findings of a known check are printed
     findings_.push_back({about, where, text, cure});
 }
 
