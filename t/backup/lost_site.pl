@@ -72,7 +72,8 @@ build($_) for qw(db1 db2 db3);
 my ($restore, $create, $join) = documented('restore', 'After the loss of all hosts');
 my $output = type('db1', $restore);
 manual_shows('docs/restore.md', 'the server is stopped', $output =~ s/[(].* ago[)]/(2 hours ago)/gr);
-like($output, qr/^  \Q${\ $create =~ s{^sudo }{}r }\E$/m, 'the restore prints the next command');
+my $printed = $create =~ s/^sudo //r;
+like($output, qr/^  \Q$printed\E$/m, 'the restore prints the next command');
 like(type('db1', $create), qr/8 full backups.* 365d .*is encrypted.*archives its WAL again/s,
     'the stanza keeps its retention');
 type($_, $join) for qw(db2 db3);

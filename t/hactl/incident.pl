@@ -78,6 +78,8 @@ sub check_report {
 
 subtest 'a report' => sub {
     is(scalar @planted, 9, 'control: the test knows the secret and the password');
+    like(type('db1', $_), qr{^The report is in /root/pg_ha-report-\d+[.]txt}m, 'the printed command names its file')
+        for $hosts->printed('docs/troubleshooting.md', 'Reporting a bug');
     check_report('running.txt');
     like(type('db1', 'pg_hactl report --output running.txt', 1), qr/HINT: .*--output/, 'it replaces no file');
 };

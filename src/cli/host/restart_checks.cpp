@@ -8,6 +8,7 @@
 #include "trial.hpp"
 #include "unit.hpp"
 
+#include <algorithm>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -141,8 +142,13 @@ std::vector<RestartRefusal> read_host_facts(const LocalServer &server, Purpose p
     std::vector<RestartRefusal> facts;
     for (int index = 0; index <= static_cast<int>(HostCheck::settings); index++) {
         const auto check = static_cast<HostCheck>(index);
+        // A trial of unchanged files would only repeat an error that has been found in them.
+        const bool is_known = check == HostCheck::settings && !start.auto_conf &&
+                              std::ranges::any_of(facts, [](const RestartRefusal &fact) {
+                                  return fact.check == HostCheck::config_files || fact.check == HostCheck::needed_files;
+                              });
         Refusals found;
-        if (!exemptions_for(purpose).omits.contains(check))
+        if (!is_known && !exemptions_for(purpose).omits.contains(check))
             found.check([&] { run_check(check, server, start, found); });
         for (const Failure &failure : found.all())
             facts.push_back({check, failure});
