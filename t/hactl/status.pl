@@ -59,7 +59,8 @@ sub offered {
     my $ask = "$completion\nCOMP_CWORD=$#words; COMP_WORDS=(\"\$@\"); _pg_hactl $ctl->{program} '$words[-1]' '$words[-2]'; echo \"\${COMPREPLY[*]}\"";
     return (PgHaCluster::run_command(30, 'bash', '-c', $ask, 'bash', @words))[1];
 }
-like(offered(qw(pg_hactl re)), qr{\brestart resume remove\b}, 'completion of a subcommand');
+is(join(' ', sort split ' ', offered(qw(pg_hactl re))), 'reinit remove report restart restore resume',
+    'completion of a subcommand');
 like(offered(qw(pg_hactl status --j)), qr{^--json$}, '... of an option');
 like(offered(qw(pg_hactl switchover --to r)), qr{^rome$}, '... of a member');
 my $watched = $ctl->comes_to_say(0, qr{healthy.*healthy}s, 'watch looks again and again', 'watch', '--interval', '0.1', '--count', 2, '-d', $all);
