@@ -26,8 +26,8 @@ sub sql { my (@arguments) = @_; return $hosts->sql(@arguments); }
 
 sub archive_all {
     my $segment = sql('db1', 'SELECT pg_walfile_name(pg_switch_wal() - 1)');
-    return $hosts->wait_for('db1', $hosts->psql("SELECT last_archived_wal >= '$segment' FROM pg_stat_archiver"), qr/^t$/,
-        'all WAL is archived');
+    return $hosts->wait_for('db1', $hosts->psql("SELECT last_archived_wal >= '$segment' FROM pg_stat_archiver"),
+        qr/^t$/, 'all WAL is archived');
 }
 
 # A protocol setting counts with the value that is in force. The others left out here name a host or a repository.
@@ -68,10 +68,13 @@ subtest 'a copy on a small host' => sub {
     type('db4', $restore);
     like(type('db4', 'pg_hactl create', 1), qr/error: .*shared memory.*shared_buffers.*\nHINT: .*config set/,
         'create names the setting');
-    like($hosts->run('db4', $_)->{text}, qr/Lower shared_buffers/, "so does $_") for 'pg_hactl status', 'pg_hactl doctor';
+    like($hosts->run('db4', $_)->{text}, qr/Lower shared_buffers/, "so does $_")
+        for 'pg_hactl status', 'pg_hactl doctor';
     type('db4', 'pg_hactl config set shared_buffers=32MB');
-    like(type('db4', 'pg_hactl create'), qr/backups and WAL archiving are off/, 'the repeated command turns backups off');
-    unlike($hosts->run('db4', 'pg_hactl doctor')->{text}, qr/^MEND ++(?!failover)|^[2-9] to fix/m, 'the copy only lacks more members');
+    like(type('db4', 'pg_hactl create'), qr/backups and WAL archiving are off/,
+        'the repeated command turns backups off');
+    unlike($hosts->run('db4', 'pg_hactl doctor')->{text}, qr/^MEND ++(?!failover)|^[2-9] to fix/m,
+        'the copy only lacks more members');
     like(type('db4', 'pg_hactl restore --cluster --to latest --dry-run', 1), qr/backups are off\nHINT: .*refresh/,
         'a restore of the copy is refused with its cause');
     like(type('db4', $restore, 1), qr/HINT: .*To refresh a copy/, 'and so is the first command');
@@ -83,7 +86,8 @@ subtest 'the copy is refreshed' => sub {
         q{UPDATE pg_database SET datcollate = 'xx_XX.UTF-8', datallowconn = false WHERE datname = 'abroad'};
     archive_all();
     type('db4', $_) for $hosts->printed('docs/restore.md', 'A copy for tests');
-    like(type('db4', $_), qr/lacks the locale "xx_XX.UTF-8"/, 'a missing locale is named') for $restore, 'pg_hactl create';
+    like(type('db4', $_), qr/lacks the locale "xx_XX.UTF-8"/, 'a missing locale is named')
+        for $restore, 'pg_hactl create';
     like(type('db4', 'pg_hactl doctor', 1), qr/^MEND +locales .*abroad/m, 'also by doctor');
     is(sql('db4', 'SHOW pg_ha.backup_repository'), '', 'its backups are off again');
     $hosts->power_off('db4');

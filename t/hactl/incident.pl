@@ -91,7 +91,8 @@ subtest 'a host whose server is down' => sub {
     like(type('db1', 'pg_hactl status', 3), qr/^HINT: .*doctor.*events.*another member/m, 'status names what works');
     my $events = type('db1', q{pg_hactl events --since '1 hour'});
     like($events, qr/ $_ +\d+ +new_primary /, "events has those of $_") for qw(db1 db2 db3);
-    unlike(type('db1', q{pg_hactl events --since '2099-01-01 00:00'}), qr/new_primary/, 'control: --since applies to all');
+    unlike(type('db1', q{pg_hactl events --since '2099-01-01 00:00'}), qr/new_primary/,
+        'control: --since applies to all');
     check_report('stopped.txt');
     type('db1', "sed -i '/planted/d' $etc/postgresql.conf $etc/pg_hba.conf");
     type('db1', "systemctl start postgresql\@$major-main");
@@ -102,8 +103,8 @@ subtest 'backups begin on the first primary' => sub {
     my $output = type($primary, $setup);
     like($output, qr/^db1 is the primary/m, 'control: its switchover chooses db1, which has WAL of timeline 1');
     unlike($output, qr/cannot archive/, 'the setup does not warn of its own restart');
-    $hosts->wait_for('db1', $hosts->psql(q{SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ '^00000001.{16}.done'}),
-        qr/^[1-9]/, 'that WAL is archived');
+    my $archived = q{SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ '^00000001.{16}.done'};
+    $hosts->wait_for('db1', $hosts->psql($archived), qr/^[1-9]/, 'that WAL is archived');
     healthy('db1');
     unlike(type('db1', 'pg_hactl events'), qr/leaves a gap/, 'no standby has reported a backlog');
 };

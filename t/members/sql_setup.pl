@@ -25,7 +25,8 @@ $hosts->start_over("$ENV{PG_HA_TMP}/sql_setup");
 sub psql {
     my ($host, $text, $options) = @_;
     PgHaCluster::write_file($hosts->path($host, '/mnt/typed.sql'), "$text\n");
-    return $hosts->run($host, 'runuser -u postgres -- psql -X ' . ($options // '-Atq') . ' </mnt/typed.sql')->{text};
+    my $psql = 'env -C / runuser -u postgres -- psql -X ' . ($options // '-Atq');
+    return $hosts->run($host, "$psql </mnt/typed.sql")->{text};
 }
 
 sub log_of { return $hosts->run($_[0], "cat /var/log/postgresql/postgresql-$major-main.log")->{text}; }

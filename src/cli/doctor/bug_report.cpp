@@ -7,6 +7,7 @@
 #include "cli/host/config_text.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/output/json.hpp"
+#include "client/failure.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 

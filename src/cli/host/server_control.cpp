@@ -122,7 +122,7 @@ void run_interruptible(const std::function<void()> &work) try { work(); } catch 
 
 // Returns a line to add to the error message.
 std::string recover_from(const Outage &outage, const LocalServer &server, bool was_running) {
-    const std::string stopped = "\n" + server.name() + " may still be stopped";
+    std::string stopped = "\n" + server.name() + " may still be stopped";
     try {
         os::forget_stop();
         shut_down(server); // an interrupted stop may still be in progress

@@ -94,6 +94,7 @@ std::vector<std::string> return_lost_settings(const LocalServer &host, const std
         }))
         refused[unwritten.all().front().what()] = accepted;
     std::vector<std::string> warnings;
+    warnings.reserve(refused.size());
     for (const auto &[cause, settings] : refused)
         warnings.push_back("these settings of \"" + host.directory + "/" + site_settings_name +
                            "\" do not return: " + names_of(settings) + ": " + cause);
