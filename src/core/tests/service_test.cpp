@@ -115,11 +115,11 @@ TEST_F(Outage, AmongEqualPrioritiesTheSuccessorIsOneThatCanArchive) {
     }
 }
 
-TEST_F(Outage, AMemberWithAMinorDefectWaitsOneLeaseForAMemberWithout) {
+TEST_F(Outage, AMemberWithAMinorDefectWaitsForTwoBallotsOfAMemberWithout) {
     probes = found(Defect::cannot_archive);
     judge(3, {});
     lose_primary();
-    run(milliseconds(1900));
+    run(milliseconds(2400));
     EXPECT_TRUE(sent<VoteRequest>().empty());
     run(milliseconds(300));
     EXPECT_FALSE(sent<VoteRequest>().empty()) << "it is better than no primary";
