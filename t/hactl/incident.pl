@@ -103,8 +103,8 @@ subtest 'backups begin on the first primary' => sub {
     my $output = type($primary, $setup);
     like($output, qr/^db1 is the primary/m, 'control: its switchover chooses db1, which has WAL of timeline 1');
     unlike($output, qr/cannot archive/, 'the setup does not warn of its own restart');
-    my $archived = q{SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ '^00000001.{16}.done'};
-    $hosts->wait_for('db1', $hosts->psql($archived), qr/^[1-9]/, 'that WAL is archived');
+    my $marks = q{SELECT DISTINCT substr(name, 26) FROM pg_ls_archive_statusdir() WHERE name ~ '^00000001.{16}[.]'};
+    is(sql('db1', $marks), 'done', 'that WAL is no backlog');
     healthy('db1');
     unlike(type('db1', 'pg_hactl events'), qr/leaves a gap/, 'no standby has reported a backlog');
 };

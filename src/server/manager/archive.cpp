@@ -364,6 +364,10 @@ ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight 
     ArchiveReport report;
     const bool standby = RecoveryInProgress();
     const std::optional<Lsn> slot = slot_position(archive_slot);
+    // A former primary's WAL from before archiving is owed to no archive, like the WAL that it now receives.
+    static Timeline marked = Timeline::none;
+    if (standby && !XLogArchivingActive() && std::exchange(marked, sight.own.timeline) != sight.own.timeline)
+        mark_done_before(sight.own.timeline);
     if (!XLogArchivingActive() || (standby && XLogArchivingAlways())) {
         keep_nothing_for_archive();
         debt = {};

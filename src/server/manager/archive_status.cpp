@@ -92,6 +92,15 @@ void mark_done(Segment &segment) {
     segment.ready = false;
 }
 
+void mark_done_before(Timeline current) {
+    const std::vector<std::string> marks = names_in(status_directory);
+    char first[MAXFNAMELEN];
+    XLogFileName(first, raw(current), 0, wal_segment_size);
+    for (const std::string &name : names_in(XLOGDIR))
+        if (IsXLogFileName(name.c_str()) && name < first && std::ranges::count(marks, name + ".ready") == 0)
+            guarded([file = name.c_str()] { XLogArchiveForceDone(file); });
+}
+
 // In this order: whatever is cut off, the file is not taken for archived.
 void mark_ready(Segment &segment) {
     remove_mark(segment.name, ".done");

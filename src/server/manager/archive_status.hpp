@@ -27,6 +27,7 @@ std::vector<Segment> segments_of(const History &history);
 Position archived_by(const std::vector<Segment> &segments, Timeline timeline);
 
 void mark_done(Segment &segment);
+void mark_done_before(Timeline current); // each segment of an earlier timeline, unless it is ready
 void mark_ready(Segment &segment);
 void mark_neither(Segment &segment); // the archiver goes on with the next
 void make_marks_durable();
