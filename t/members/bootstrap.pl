@@ -65,7 +65,7 @@ for my $more ('', 'x') {    # of two paths that differ by one byte, one is cut i
     secret_without_state();
     my $reason = ask('postgres', 'SELECT reason FROM ha_cluster');
     chomp $reason;
-    is(length $reason, 255, 'a long reason is cut');
+    like($reason, qr/\A.{250,251} [.]{3}\z/, 'a long reason is cut after a whole character, and shows that');
     ok(utf8::decode($reason), 'but is a text') or diag $reason;
     stop_without_secret();
 }
