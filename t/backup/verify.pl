@@ -166,7 +166,8 @@ sql(q{CREATE FUNCTION day_of(timestamptz) RETURNS date IMMUTABLE LANGUAGE sql AS
 verify_says(0, qr/has passed/, 'they do not fail a good backup');
 sql(q{CREATE FUNCTION compare(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($1, $2)'},
     'CREATE OPERATOR CLASS own FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 compare(int, int)',
-    'CREATE TABLE unsorted AS SELECT generate_series(1, 3) AS n; CREATE INDEX reversed ON unsorted (n own, day_of(NULL))',
+    'CREATE TABLE unsorted AS SELECT generate_series(1, 3) AS n',
+    'CREATE INDEX reversed ON unsorted (n own, day_of(NULL))',
     q{CREATE OR REPLACE FUNCTION compare(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($2, $1)'});
 verify_says(1, qr/"reversed"/, 'control: the order of such an index is still checked');
 sql('DROP TABLE unsorted');

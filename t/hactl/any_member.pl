@@ -147,7 +147,8 @@ is(ask('london', 'SELECT paused OR (SELECT bool_or(fenced) FROM ha_members) FROM
 says('root on paris', 0, qr{^healthy: primary london.*asked paris}, 'status');
 says('root on paris', 0, qr{\blondon\b.* rome }s, 'events');
 says('postgres on paris', 0, qr{The report is in $dir/report}, 'report', '-D', $cluster->data('paris'), qw(-o report));
-like(PgHaCluster::read_file("$dir/report"), qr{^healthy: primary london.*^pg_ha.node_name = paris$}ms, '... with the status');
+like(PgHaCluster::read_file("$dir/report"), qr{^healthy: primary london.*^pg_ha.node_name = paris$}ms,
+    '... with the status');
 says('root on paris', 0, qr{^elections are paused$}, 'pause');
 is(ask('london', 'SELECT paused FROM ha_cluster'), 't', '... and they are');
 like(PgHaCluster::read_file($cluster->data('london') . '.log'), qr{running the request "pause" for postgres on paris},

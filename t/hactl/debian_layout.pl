@@ -79,7 +79,8 @@ $root->run(20, qw(chown postgres), $etc);
 PgHaCluster::write_file("$etc/pg_ctl.conf", "pg_ctl_options = '-t 1'\n");
 $cluster->must_run(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=db2 -passout pass:slow),
     '-keyout', "$etc/slow.key", '-out', "$etc/slow.crt");
-PgHaCluster::append("$etc/postgresql.conf", "ssl = on\nssl_cert_file = '$etc/slow.crt'\nssl_key_file = '$etc/slow.key'\n"
+PgHaCluster::append("$etc/postgresql.conf",
+    "ssl = on\nssl_cert_file = '$etc/slow.crt'\nssl_key_file = '$etc/slow.key'\n"
     . "ssl_passphrase_command = 'sleep 3; echo slow'\nssl_passphrase_command_supports_reload = on\n");
 $ctl->says(0, qr{has finished its recovery.*primary db1.*\bdb2\b}s,
     'join waits for a slow start, and works without a local login', @join);

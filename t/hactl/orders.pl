@@ -60,7 +60,7 @@ $cluster->sql('london', q{SELECT ha_fence('rome')});
 $holder->ask('ROLLBACK');
 $holder->leave;
 $cluster->until_true(60, 'the drill has noticed it', sub { PgHaCluster::read_file($log) =~ /^waiting: |error: /m });
-$cluster->sql('london', q{SELECT ha_unfence('rome')});
+$cluster->try_sql('london', q{SELECT ha_unfence('rome')});    # the drill's switchover may interrupt its wait
 $cluster->until_true(120, 'the drill has ended', sub { !PgHaCluster::is_running($pid) });
 like(PgHaCluster::read_file($log), qr{^waiting: rome is fenced.*passed: nothing was lost}ms, 'the drill reports the obstacle, and waits');
 

@@ -22,7 +22,8 @@ sub start_empty_server {
 
 sub configuration_of {
     my ($cluster, $name) = @_;
-    return join '', map { PgHaCluster::read_file($cluster->data($name) . "/$_.conf") } qw(postgresql postgresql.auto pg_hba);
+    my $data = $cluster->data($name);
+    return join '', map { PgHaCluster::read_file("$data/$_.conf") } qw(postgresql postgresql.auto pg_hba);
 }
 
 # is_old_server() expects the configuration files as they are now.

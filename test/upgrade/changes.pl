@@ -79,14 +79,15 @@ $cluster->replacing_step('paris', 'check', qq{mv $synonyms $synonyms.gone; "\$@"
 
 # ---- the comparison ----
 
-# This installation restores the schema incorrectly. Meanwhile an application changes the original, which is no finding.
+# On the primary, this installation restores the schema incorrectly. Meanwhile an application changes the original,
+# which is no finding.
 # The table "brief" stands for one that has existed only during the dump.
 my ($faulty, $port) = ("$dir/faulty", $cluster->node('london')->{port});
 $cluster->must_run('sh', '-ec', "mkdir $faulty; ln -s $bindir/* $faulty; rm $faulty/pg_restore");
 PgHaCluster::write_file("$faulty/pg_restore", <<"END");
 #!/bin/sh
 $bindir/pg_restore "\$@" || exit
-case "\$*" in *--clean*dbname=?template1*) ;; *) exit 0 ;; esac
+case "\$*" in *--clean*dbname=?template1*/london.upgrade/*) ;; *) exit 0 ;; esac
 while [ "\$1" != -d ]; do shift; done
 $bindir/psql -Xq -v ON_ERROR_STOP=1 -d "\$2 dbname=postgres" -f $dir/faults.sql
 $bindir/psql -Xq -h $dir -p $port -c 'CREATE SCHEMA meanwhile; ALTER TABLE fees SET (fillfactor = 50)'

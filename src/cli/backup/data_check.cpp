@@ -31,13 +31,13 @@ std::size_t prepare_for_check(PrivateServer &server) {
     const std::vector<std::string> databases =
         server.query_names("SELECT datname AS name FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
     // pg_amcheck installs the current amcheck, but does not update an older one.
+    const std::string script =
+        "UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE\n"
+        "CREATE EXTENSION amcheck SCHEMA pg_catalog\n"
+        "CREATE TEMP TABLE checked AS SELECT count(bt_index_check(indexrelid)) FROM pg_index" +
+        calls_users_function + "\nUPDATE pg_index SET indisvalid = false" + calls_users_function;
     for (const std::string &database : databases)
-        server.run_single_user(
-            "UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE\n"
-            "CREATE EXTENSION amcheck SCHEMA pg_catalog\n"
-            "CREATE TEMP TABLE checked AS SELECT count(bt_index_check(indexrelid)) FROM pg_index" +
-                calls_users_function + "\nUPDATE pg_index SET indisvalid = false" + calls_users_function,
-            database);
+        server.run_single_user(script, database);
     return databases.size();
 }
 
