@@ -26,7 +26,7 @@ $cluster->power_off('london');
 
 # -- the second repository becomes the first
 $cluster->restore_site('paris', [$second]);
-$cluster->create_member('paris');
+like($cluster->create_member('paris'), qr/the second repository is off/, 'create turns the restored backups off');
 my @take_over = (qw(backup setup --take-over --repository), $second);
 my ($file) = glob "$second/archive/main/*/pg_ha.writer";
 my $record = PgHaCluster::read_file($file);
@@ -36,8 +36,7 @@ $cluster->hactl_says('paris', 0, qr/\A(?!.*deletes).*no backup expires until/s, 
 $cluster->hactl_says('paris', 1, qr/deletes full backup $labels[0].*add --yes/s, 'a setup that would delete one asks',
     @take_over, qw(--keep-full 1));
 PgHaCluster::write_file($file, $record);
-$cluster->hactl_says('paris', 0, qr/365d .pg_ha.backup_retention.*has only one/s, 'a recorded one is inherited',
-    @take_over);
+$cluster->hactl_says('paris', 0, qr/365d .pg_ha.backup_retention/, 'a recorded one is inherited', @take_over);
 is($cluster->sql('paris', 'SHOW pg_ha.backup_second_repository'), '', 'the lost second repository is off');
 $cluster->must('paris', qw(restore cleanup --yes));
 $cluster->write_rows('paris', 666);
@@ -47,7 +46,8 @@ end_short_form();
 $cluster->power_off('paris');
 
 # -- the first repository turns up, and its restore chooses the same timeline at the same point
-$cluster->recover_site('london', [$first]);
+like($cluster->recover_site('london', [$first]), qr/had two repositories, and this one has only one/,
+    'a takeover names the lost second repository');
 $cluster->write_rows('london', 2);
 my $files = "find $second/*/main -type f -exec sha1sum {} + | sort";
 my $before = $cluster->shell($files);

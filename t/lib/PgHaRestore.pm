@@ -49,12 +49,13 @@ sub setup_command {
 # Only the test's own sessions are let in without a password.
 sub create_member {
     my ($self, $name, @arguments) = @_;
-    $self->must_run($self->setup_command($name, 'create', @arguments));
+    my $output = $self->must_run('sh', '-c', '"$@" 2>&1', 'sh', $self->setup_command($name, 'create', @arguments));
     $self->adopt($name);
     my $rules = $self->data($name) . '/pg_hba.conf';
     PgHaCluster::write_file($rules, "host all postgres 127.0.0.1/32 trust\n" . PgHaCluster::read_file($rules));
     $self->must_run("$self->{bindir}/pg_ctl", '-D', $self->data($name), 'reload');
-    return $self->poll($name, 'SELECT 1', '1', 'the test can log in');
+    $self->poll($name, 'SELECT 1', '1', 'the test can log in');
+    return $output;
 }
 
 sub join_command {

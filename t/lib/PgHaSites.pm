@@ -65,14 +65,15 @@ sub restore_site {
     return map { [ split ' ', s/ -D .*//r ] } $output =~ /pg_hactl (.*)/g;
 }
 
-# Also runs those commands.
+# Also runs those commands, and returns their output.
 sub recover_site {
     my ($self, $name, @arguments) = @_;
+    my $output = '';
     for my $command ($self->restore_site($name, @arguments)) {
         my ($subcommand, @options) = @$command;
-        $subcommand eq 'create' ? $self->create_member($name, @options) : $self->must($name, @$command);
+        $output .= $subcommand eq 'create' ? $self->create_member($name, @options) : $self->must($name, @$command);
     }
-    return;
+    return $output;
 }
 
 # Each row gets a WAL file of its own. It does not wait for the archiver.
