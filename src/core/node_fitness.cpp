@@ -77,7 +77,7 @@ void Node::Impl::count_peers_probes(FitnessEvidence &evidence) const {
             continue;
         if (probe->answered)
             evidence.peers_answered++;
-        else
+        else if (now >= started + lease()) // an earlier report may be of the time when this server was down
             evidence.peers_unanswered++;
     }
 }

@@ -336,6 +336,7 @@ TEST_F(Verdicts, AHangingDiskIsReportedAtOnceButEndsTheServiceOnlyAtItsTimeout) 
 
 TEST_F(Verdicts, AStandbyCanMakeThePrimaryUnreachableWithOrWithoutAStream) {
     start_and_lead();
+    lead_for(settings.lease_duration);
     for (const bool streams : {false, true}) {
         MemberReport self = report_of_3();
         self.local.streaming = streams;
@@ -344,6 +345,15 @@ TEST_F(Verdicts, AStandbyCanMakeThePrimaryUnreachableWithOrWithoutAStream) {
         observe();
         EXPECT_TRUE(node->fitness().has(Defect::unreachable));
     }
+}
+
+TEST_F(Verdicts, AProbeFromBeforeThisStartCountsForNothing) {
+    start_and_lead();
+    MemberReport self = report_of_3();
+    self.connections = {{id(1), false}};
+    hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, self});
+    observe();
+    EXPECT_FALSE(node->fitness().has(Defect::unreachable));
 }
 
 TEST_F(Verdicts, AStandbyThatLacksAnExtensionIsBetterThanAPrimaryThatHangs) {
