@@ -44,6 +44,7 @@ struct BackupSetup : RepositoryArguments {
     bool detach = false;
     bool off = false;
     SecondOption second;
+    SwitchoverOptions switchover;
 };
 
 // What the data members are running with.
@@ -255,10 +256,10 @@ void switch_to_repository(Cluster &cluster, const Archiving &archiving, const Re
     change_settings(cluster, settings);
 }
 
-void turn_archive_mode_on(const LocalServer &server) {
+void turn_archive_mode_on(const LocalServer &server, const SwitchoverOptions &switchover) {
     std::cout << "restarting the servers one at a time, to turn archive_mode on" << std::endl;
     try {
-        restart_pending_servers(server.conninfo());
+        restart_pending_servers(server.conninfo(), switchover);
     } catch (const Failure &failure) {
         throw Failure(std::string("backups are set up, but begin only after a restart: ") + failure.what(),
                       failure.hint(), failure.status());
@@ -353,7 +354,7 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
     os::remove_tree(repository.state_directory + restored_site_mark); // a later create must not turn these backups off
     switch_to_repository(cluster, archiving, repository, retention_seconds);
     if (archiving.needs_restart && !setup.no_restart)
-        turn_archive_mode_on(server);
+        turn_archive_mode_on(server, setup.switchover);
     std::cout << (is_second ? "the second repository is" : "backups are") << " set up: " << repository.description()
               << "\n";
     if (archiving.needs_restart && setup.no_restart)
@@ -481,7 +482,7 @@ void finish_copy_of_site(const LocalServer &server) {
     Cluster cluster(server.conninfo());
     wait_for_restored_config(cluster);
     turn_backups_off(server, Which::first);
-    restart_pending_servers(server.conninfo());
+    restart_pending_servers(server.conninfo(), {});
 }
 
 Action backup_setup_command(CommandLine &line) {
@@ -495,6 +496,7 @@ Action backup_setup_command(CommandLine &line) {
     line.flag("replace", setup.replace, "replace another tool's archive_command and restore_command");
     line.flag("take-over", setup.take_over, "write to the stanza of another cluster, which is permanently stopped");
     line.flag("no-restart", setup.no_restart, "leave the rolling restart for archive_mode to you");
+    setup.switchover.declare(line);
     line.flag("dry-run", setup.dry_run, "only test the members and the repository");
     line.flag("yes,y", setup.yes, "do not prompt if the setup makes backups expire");
     line.flag("attach", setup.attach, "only point this host at an existing repository, to restore from it");

@@ -22,12 +22,6 @@ inline bool names_this_host(const Conninfo &conninfo) {
     return host.empty() || is_socket(host);
 }
 
-// For each subcommand that switches over.
-inline void declare_end_lock_holders(CommandLine &line, bool &target) {
-    line.flag("end-lock-holders", target,
-              "switch over even if that ends routed transactions with advisory or table locks");
-}
-
 // The Action that calls `run`. Without a connection string, root connects as the user of the server on this host.
 template <class Options>
 Action with_members(int (*run)(const Options &), Options options, const std::string &conninfo) {

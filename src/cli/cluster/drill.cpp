@@ -200,7 +200,7 @@ int run_drill(const DrillOptions &options) {
         std::cout << "the client connects through the router at " << host_and_port(clients_login.get("host"), clients_login.get("port")) << std::endl;
     const Table made(cluster, Session(writer).value("SELECT current_user"), own_login);
     DrillClient client(clients_login, table);
-    const auto hand_over_to = [&](const std::string &name) { return [&cluster, &options, name] { switch_over(cluster, name, options.ends_lock_holders); }; };
+    const auto hand_over_to = [&](const std::string &name) { return [&cluster, &options, name] { switch_over(cluster, name, options.switchover); }; };
     if (options.kill.empty())
         interrupt(cluster, lock, client, hand_over_to(""));
     else
@@ -222,7 +222,7 @@ Action drill_command(CommandLine &line) {
     line.option("dbname,d", "CONNINFO", conninfo, "all servers, e.g. \"host=db1,db2,db3 user=alice\" (default: libpq's environment variables)");
     line.option("kill", "COMMAND", drill.kill, "kill the primary with this shell command instead of switching over; {host}, {port} and {name} are replaced");
     line.option("router", "ADDRESS", router, "connect the test client through this pg_ha_router: HOST[:PORT] (default port: 6432), or a connection string");
-    declare_end_lock_holders(line, drill.ends_lock_holders);
+    drill.switchover.declare(line);
     line.parse({
         .description = "pg_hactl drill tests a failover. It switches over to another server and back while a test\n"
                        "client writes to a table of its own. It then reports the write downtime, the errors that\n"

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "client/conninfo.hpp"
+#include "switchover_options.hpp"
 
 #include <string>
 
@@ -19,7 +20,7 @@ struct DrillOptions {
     // The connection options that lead the client to a router. Empty: the client connects to the servers.
     Conninfo router;
 
-    bool ends_lock_holders = false;
+    SwitchoverOptions switchover{};
 };
 int run_drill(const DrillOptions &options); // throws Failure
 

@@ -240,7 +240,7 @@ int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions
     if (last.rows() == 1)
         forecast.text << "  the last change of the primary took " << last.text(0, "s") << " s\n";
     std::cout << (options.json ? json_line(forecast.json) : forecast.text.str()) << std::flush;
-    if (!options.ends_lock_holders) {
+    if (!options.switchover.ends_lock_holders) {
         set_end_lock_holders(session, false);
         check_switchover(cluster, primary, options.name, "The switchover would first wait for that transaction. To end its session instead, add --end-lock-holders.");
     }
@@ -298,13 +298,21 @@ std::optional<Connection> standby_that_relays(Cluster &cluster) {
     return found;
 }
 
+void warn_of_lost_slots(Cluster &cluster, Connection &primary, std::vector<Address> servers, const std::string &to) try {
+    std::erase_if(servers, [&](const Address &each) { return to.empty() ? each.name == primary.name : each.name != to; });
+    if (const std::string lost = lost_slots(cluster, primary.session, servers); !lost.empty())
+        std::cerr << "WARNING:  the switchover may lose these logical replication slots: " << lost << "\n";
+} catch (const Failure &failure) {
+    std::cerr << "WARNING:  could not check which logical replication slots survive: " << failure.what() << "\n";
+}
+
 } // namespace
 
 void set_end_lock_holders(Session &session, bool value) {
     session.ask("SELECT pg_catalog.set_config(name, $1, false) FROM pg_catalog.pg_settings WHERE name = 'pg_ha.end_lock_holders'", {value ? "on" : "off"});
 }
 
-void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders, const std::string &expected_defect) {
+void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOptions &options, const std::string &expected_defect) {
     std::optional<Connection> asked;
     std::exception_ptr no_login; // at the primary, if a standby relays the request
     try {
@@ -320,7 +328,9 @@ void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders
     const std::vector<Address> servers = live_servers(*asked);
     warn_of_readiness(*asked, to, expected_defect);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
-    if (ends_lock_holders)
+    if (!no_login && !options.accepts_slot_loss)
+        warn_of_lost_slots(cluster, *asked, servers, to);
+    if (options.ends_lock_holders)
         set_end_lock_holders(asked->session, true);
     const auto begun = Clock::now();
     bool answered = false;
@@ -369,7 +379,7 @@ std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Add
 int run_order(const OrderOptions &options) {
     Cluster cluster(options.conninfo);
     if (options.order == Order::switchover && !options.dry_run) {
-        switch_over(cluster, options.name, options.ends_lock_holders);
+        switch_over(cluster, options.name, options.switchover);
         return exit_done;
     }
     Connection primary = cluster.primary();

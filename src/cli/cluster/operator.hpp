@@ -8,6 +8,7 @@
 #pragma once
 
 #include "cluster.hpp"
+#include "switchover_options.hpp"
 
 #include <string>
 #include <vector>
@@ -28,13 +29,13 @@ struct OrderOptions {
     std::string reason{}; // of a fence
     bool dry_run = false; // of a switchover
     bool json = false;    // of its dry run
-    bool ends_lock_holders = false;
+    SwitchoverOptions switchover{};
 };
 int run_order(const OrderOptions &options); // throws Failure
 
 // Returns when the new primary accepts writes. `to`: its name; empty: the best standby. Throws Failure.
 // It does not warn of the `expected_defect`, which the caller is about to fix.
-void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders, const std::string &expected_defect = "");
+void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOptions &options, const std::string &expected_defect = "");
 
 // Sets pg_ha.end_lock_holders for the session's switchover or its check. A server without the setting ends them anyway.
 void set_end_lock_holders(Session &session, bool value);

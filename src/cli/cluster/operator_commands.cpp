@@ -39,7 +39,7 @@ Action switchover_command(CommandLine &line) {
     std::string operand;
     line.operand("member", operand);
     line.option("to", "NAME", order.name, "switch over to this member");
-    declare_end_lock_holders(line, order.ends_lock_holders);
+    order.switchover.declare(line);
     line.flag("dry-run", order.dry_run, "only show the target, any reason for refusal and the effect on clients");
     line.flag("json", order.json, "with --dry-run: print one JSON object");
     const std::string description =
@@ -47,8 +47,7 @@ Action switchover_command(CommandLine &line) {
         "the standby with the highest priority and the most replayed WAL. The old primary\n"
         "disconnects its clients and becomes a standby; pg_ha_router moves its sessions to the new\n"
         "one. The command waits until the new primary accepts writes.";
-    const std::string conninfo =
-        parse_order(line, description, " [[--to] NAME] [--end-lock-holders] [--dry-run [--json]]");
+    const std::string conninfo = parse_order(line, description, " [[--to] NAME] [--dry-run [--json]] [OPTION]...");
     if (line.given("to") && line.given("member"))
         line.misuse("name only one member");
     order.name += operand;

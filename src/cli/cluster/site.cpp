@@ -121,7 +121,7 @@ void hand_over(Cluster &cluster, const SiteOptions &options) {
         if (server.chosen && server.voter && server.counts && successor.empty())
             successor = server.name;
     }
-    switch_over(cluster, successor, options.ends_lock_holders);
+    switch_over(cluster, successor, options.switchover);
 }
 
 // The one with the most WAL, by itself or because somebody accepts the price.
@@ -209,7 +209,7 @@ Action site_command(CommandLine &line) {
     line.option("dbname,d", "CONNINFO", conninfo, "servers of both sites, e.g. \"host=db1,db2,db3,db4 user=alice\" (default: libpq's environment variables)");
     line.option("to", "NAME,...", to, "members of the site that becomes active: three or more, or two and a witness (required)");
     line.flag("accept-data-loss", site.accept_data_loss, "failover only: accept the loss of commits that only the lost site has");
-    declare_end_lock_holders(line, site.ends_lock_holders);
+    site.switchover.declare(line);
     line.parse({
         .description = "pg_hactl site moves the primary of a two-site cluster to the other site. Only the members\n"
                        "of the active site vote (pg_ha.voter); the others are read replicas.\n"

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "client/conninfo.hpp"
+#include "switchover_options.hpp"
 
 #include <set>
 #include <string>
@@ -20,7 +21,7 @@ struct SiteOptions {
     Conninfo conninfo;
     std::set<std::string> to; // names of the servers that shall vote
     bool accept_data_loss = false;
-    bool ends_lock_holders = false;
+    SwitchoverOptions switchover{};
 };
 int run_site(const SiteOptions &options); // throws Failure
 

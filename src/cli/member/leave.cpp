@@ -43,7 +43,7 @@ struct LeaveOptions {
     std::string directory;
     Consent consent;
     bool local_only = false;
-    bool ends_lock_holders = false;
+    SwitchoverOptions switchover{};
 };
 
 // The cluster without this member, as the primary sees it.
@@ -229,7 +229,7 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
     if (is_primary)
         steps.take("switch over to another member", [&] {
             Cluster cluster(server.conninfo());
-            switch_over(cluster, "", options.ends_lock_holders);
+            switch_over(cluster, "", options.switchover);
         });
     steps.take("stop " + server.name(), [&] {
         wait_for_recovery(server, is_primary);
@@ -420,7 +420,7 @@ Action leave_command(CommandLine &line) {
     line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
     line.flag("local-only", options.local_only,
               "do not contact the cluster, because it is gone or has removed this member");
-    declare_end_lock_holders(line, options.ends_lock_holders);
+    options.switchover.declare(line);
     options.consent.declare(line);
     line.parse({
         .description = "pg_hactl leave removes the server on this host from its cluster, and undoes what create or\n"

@@ -35,8 +35,7 @@ struct RollingOptions {
     std::string command;     // for the shell, with {host}, {port} and {name}
     unsigned patience = 600; // seconds for one server to return
     bool all = false;
-    bool lose_slots = false;
-    bool ends_lock_holders = false;
+    SwitchoverOptions switchover{};
     bool dry_run = false;
     bool is_for_setup = false; // of backups; it also restarts a sole server, although its clients have to wait
 };
@@ -243,14 +242,14 @@ void RollingRestart::print_plan(const Survey &survey) {
 
 // Returns false if the primary needs its higher limits to follow a standby. Its shutdown then causes the switchover.
 bool RollingRestart::relieve_primary(const Survey &survey) {
-    const std::string lost = options_.lose_slots ? "" : slots_lost_with(survey);
+    const std::string lost = options_.switchover.accepts_slot_loss ? "" : slots_lost_with(survey);
     if (!lost.empty())
         throw Failure("these logical replication slots would be lost with the switchover: " + lost,
                       "To keep them, run \"pg_hactl pause\", restart the primary yourself, and run \"pg_hactl resume\" "
                       "when it is the primary again. "
                       "To give them up, add --accept-slot-loss.");
     try {
-        switch_over(cluster_, "", options_.ends_lock_holders, options_.is_for_setup ? "cannot_archive" : "");
+        switch_over(cluster_, "", options_.switchover, options_.is_for_setup ? "cannot_archive" : "");
     } catch (const Failure &failure) {
         const Answer members = failure.sqlstate() == sqlstate::order_refused ? look(cluster_).members : Answer{{}, {}};
         for (std::size_t row = 0; row < members.rows(); row++)
@@ -453,8 +452,9 @@ int RollingRestart::run() {
 
 } // namespace
 
-int restart_pending_servers(const Conninfo &conninfo) {
+int restart_pending_servers(const Conninfo &conninfo, const SwitchoverOptions &switchover) {
     RollingOptions options;
+    options.switchover = switchover;
     options.conninfo = conninfo;
     options.is_for_setup = true;
     return RollingRestart(options).run();
@@ -470,8 +470,7 @@ Action restart_command(CommandLine &line) {
                 "shell command that restarts one server; {host}, {port} and {name} are replaced (default: restart in "
                 "place for settings, otherwise prompt)");
     line.flag("all", rolling.all, "also restart servers that have no pending restart");
-    line.flag("accept-slot-loss", rolling.lose_slots, "switch over even if logical replication slots are lost");
-    declare_end_lock_holders(line, rolling.ends_lock_holders);
+    rolling.switchover.declare(line);
     line.option("patience", "SECONDS", rolling.patience, "timeout for each server to return (default: 600)");
     line.flag("dry-run", rolling.dry_run, "only show what would be done");
     line.parse({

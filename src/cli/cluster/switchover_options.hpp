@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The options that each subcommand has if it may switch over.
+#pragma once
+
+#include "cli/command/command_line.hpp"
+
+namespace pg_ha::cli {
+
+struct SwitchoverOptions {
+    bool ends_lock_holders = false;
+    bool accepts_slot_loss = false;
+
+    void declare(CommandLine &line) {
+        line.flag("end-lock-holders", ends_lock_holders,
+                  "switch over even if that ends routed transactions with advisory or table locks");
+        line.flag("accept-slot-loss", accepts_slot_loss, "switch over even if logical replication slots are lost");
+    }
+};
+
+} // namespace pg_ha::cli
