@@ -178,6 +178,14 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the connections of {{ $labels.name }} are in use"
 
+      - alert: PgHaPoolStarves
+        expr: pg_ha_pool_starvation_seconds >= 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pooled clients of {{ $labels.name }} wait, because other clients keep their backends"
+          description: "ha_health names the cause, and ha_pooled_backends lists those clients."
+
       - alert: PgHaClocksApart
         expr: abs(pg_ha_clock_offset_seconds) >= 1
         for: 5m

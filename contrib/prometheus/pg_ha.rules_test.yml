@@ -23,6 +23,7 @@ tests:
       - {series: 'pg_ha_archive_failure_seconds{scope="c",name="a"}', values: '10x120'}
       - {series: 'pg_ha_vacuum_held_transactions{scope="c",name="a"}', values: '5000x120'}
       - {series: 'pg_ha_connections_used_ratio{scope="c",name="a"}', values: '0.5x120'}
+      - {series: 'pg_ha_pool_starvation_seconds{scope="c",name="a"}', values: '1x120'}
       - {series: 'pg_ha_clock_offset_seconds{scope="c",name="a"}', values: '0.002x120'}
       - {series: 'pg_ha_certificate_seconds_left{scope="c",name="a"}', values: '2e7x120'}
     promql_expr_test:
@@ -188,6 +189,7 @@ tests:
       - {series: 'pg_ha_archive_failure_seconds{scope="c",name="a"}', values: '90x400'}
       - {series: 'pg_ha_vacuum_held_transactions{scope="c",name="a"}', values: '2e7x400'}
       - {series: 'pg_ha_connections_used_ratio{scope="c",name="a"}', values: '0.95x400'}
+      - {series: 'pg_ha_pool_starvation_seconds{scope="c",name="a"}', values: '30x400'}
       - {series: 'pg_ha_clock_offset_seconds{scope="c",name="a"}', values: '-3x400'}
       - {series: 'pg_ha_certificate_seconds_left{scope="c",name="a"}', values: '1e6x400'}
     promql_expr_test:
@@ -208,6 +210,7 @@ tests:
           - {labels: '{alertname="PgHaArchiveFails"}', value: 1}
           - {labels: '{alertname="PgHaVacuumHeldBack"}', value: 1}
           - {labels: '{alertname="PgHaConnectionsRunOut"}', value: 1}
+          - {labels: '{alertname="PgHaPoolStarves"}', value: 1}
           - {labels: '{alertname="PgHaClocksApart"}', value: 1}
           - {labels: '{alertname="PgHaCertificateExpires"}', value: 1}
 

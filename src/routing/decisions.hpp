@@ -16,6 +16,8 @@ namespace pg_ha::routing {
 using PinSet = unsigned;
 constexpr PinSet bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
 
+inline constexpr PinSet pins_of_ticket = bit_of(Pin::advisory_locks) | bit_of(Pin::listen);
+
 struct SessionPins {
     PinSet found = 0;     // when the session was last idle, or since then for state that it cannot release
     PinSet unchecked = 0; // the session may have gained or lost these since
@@ -34,21 +36,25 @@ struct SessionPins {
     // Returns the fields of the report that follow from the pins.
     [[nodiscard]] Mobility mobility(bool is_pooled, Capabilities router) const {
         const PinSet pins = after_rollback();
-        Pin pin = pins != 0 ? static_cast<Pin>(std::countr_zero(pins)) : of_login;
+        const auto first_of = [this](PinSet set) {
+            return set != 0 ? static_cast<Pin>(std::countr_zero(set)) : of_login;
+        };
+        Pin pin = first_of(pins);
+        const Pin hidden = (bit_of(pin) & pins_of_ticket) != 0 ? first_of(pins & ~pins_of_ticket) : Pin::none;
         if (holds_transaction_locks && pin == Pin::none && (router & carries_transactions) == 0)
             pin = Pin::advisory_locks;
         const bool needs_backend = (pins & ~bit_of(Pin::unlogged_tables)) != 0 || of_login != Pin::none;
         return {.pin = pin,
                 .keeps_backend = is_pooled && (needs_backend || has_backend_memory || awaits_second_phase),
-                .holds_transaction_locks = holds_transaction_locks};
+                .holds_transaction_locks = holds_transaction_locks,
+                .hidden_pin = hidden};
     }
 
     // True if the session has, or is about to get, only such state as a ticket carries.
     [[nodiscard]] bool moves_with_ticket() const {
-        constexpr PinSet carried = bit_of(Pin::advisory_locks) | bit_of(Pin::listen);
-        if ((after_rollback() & ~carried) != 0 || of_login != Pin::none || of_router != Pin::none)
+        if ((after_rollback() & ~pins_of_ticket) != 0 || of_login != Pin::none || of_router != Pin::none)
             return false;
-        return holds_transaction_locks ? can_carry_transaction : ((found | unchecked) & carried) != 0;
+        return holds_transaction_locks ? can_carry_transaction : ((found | unchecked) & pins_of_ticket) != 0;
     }
 };
 

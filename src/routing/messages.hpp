@@ -463,11 +463,17 @@ struct Mobility {
 
     bool reuses_plans = false; // pg_ha.reuse_plans; otherwise the router sends no lookup
 
+    bool ends_with_transaction = false; // pg_ha.on_lost_transaction is "disconnect"
+
+    // Not none if `pin` is one that a ticket carries, and the session also has this one, which no ticket carries.
+    Pin hidden_pin = Pin::none;
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
     static auto appended(auto &self) {
         return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration,
-                        self.keeps_backend, self.may_replay, self.holds_transaction_locks, self.reuses_plans);
+                        self.keeps_backend, self.may_replay, self.holds_transaction_locks, self.reuses_plans,
+                        self.ends_with_transaction, self.hidden_pin);
     }
 };
 

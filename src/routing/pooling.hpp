@@ -99,7 +99,9 @@ struct PoolFigures {
     // The clients that have used an unlogged table on this server, and still share backends.
     std::uint32_t pinned_clients = 0;
 
-    static auto appended(auto &self) { return std::tie(self.pinned_clients); }
+    bool is_paused = false;
+
+    static auto appended(auto &self) { return std::tie(self.pinned_clients, self.is_paused); }
     static auto fields(auto &self) {
         return std::tie(self.router, self.size, self.clients, self.waiting, self.active, self.idle, self.kept,
                         self.longest_wait_us, self.waits, self.waited_us);

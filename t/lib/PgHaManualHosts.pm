@@ -189,6 +189,7 @@ sub install {
     $self->follow('README.md', 'Connect an application', sub {
         $self->run($_) for qw(db1 db2 db1);
         $self->start_router($self->next_command);
+        $self->run('db1');
     });
     $self->as_application('CREATE TABLE orders (id int PRIMARY KEY)');
     $self->{orders} = 0;

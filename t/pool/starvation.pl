@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use List::Util qw(max);
 use PgHaCluster;
+use PgHaCtl;
 use PgHaPool;
 use PgHaWire qw(extended message parse run_prepared simple sync);
 use Test::More;
@@ -205,6 +206,49 @@ restart(1);
     $admin->must(q{COMMIT PREPARED 'p'});
     $preparer->must('SELECT 1');
     is($admin->value($kept), 0, 'as it does after a query, if another session has committed');
+}
+
+# -- the triggers of others
+restart(2);
+$admin->must(<<'END');
+CREATE EXTENSION dblink;
+CREATE EXTENSION pg_trgm;
+CREATE EXTENSION tcn;
+CREATE TABLE watched (id serial PRIMARY KEY);
+GRANT ALL ON watched, watched_id_seq TO PUBLIC;
+CREATE TRIGGER in_c AFTER INSERT ON watched FOR EACH ROW EXECUTE FUNCTION triggered_change_notification();
+CREATE FUNCTION calls_c() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM dblink_get_connections(); RETURN NEW; END';
+CREATE TRIGGER calls_c AFTER UPDATE ON watched FOR EACH ROW EXECUTE FUNCTION calls_c()
+END
+{
+    my ($client, $other) = $pool->clients(2);
+    my $kept = 'SELECT count(reason) FROM ha_pooled_backends';
+    for my $sql ('INSERT INTO watched DEFAULT VALUES', 'UPDATE watched SET id = id', 'SELECT set_limit(0.5)') {
+        $client->must($sql);
+        is($admin->value($kept), 0, "no backend is kept after $sql");
+    }
+    is(join(' ', map { $_->value('SELECT show_limit()') } $other, $client), '0.3 0.5', 'each client has its own limit');
+    $client->must('SELECT dblink_get_connections()');
+    is($admin->value($kept), 1, "control: a client's own call keeps its backend");
+}
+
+# -- kept backends that fill --max-backends
+restart(2, qw(--max-backends 3));
+{
+    my ($waiting, @keepers) = $pool->clients(4);
+    my $ctl = PgHaCtl->new($cluster);
+    my $starvation = q{SELECT value, problem FROM ha_health WHERE "check" = 'pool_starvation_seconds'};
+    $_->must('SELECT dblink_get_connections()') for @keepers;
+    is($admin->value($starvation), '0|NULL', 'kept backends alone are no problem');
+    $waiting->put(simple('SELECT 1'));
+    $ctl->comes_to_say(1, qr/1 pooled clients wait .* 3 others keep theirs, mainly for the library dblink/,
+        'the status names a starved pool, with the cause', qw(status -d), $ctl->conninfo);
+    my $elsewhere = $pool->client(database => 'template1');
+    is($elsewhere->query('SELECT 1'), $served, "another database's client is served") for 1, 2;
+    ok(!$waiting->has_input(0.5), 'while the full pool does not grow');
+    pop @keepers;
+    is($waiting->answer, $served, 'until a client leaves');
+    $cluster->poll('london', $starvation, '0|', 'which ends the problem');
 }
 
 done_testing();

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use JSON::PP;
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual ();
 use PgHaRouter;
 use PgHaSafety;
 use PgHaShortForm qw(end_short_form);
@@ -24,6 +25,7 @@ sub session { return PgHaWire->new($router->port)->must(@_); }
 sub pooled { return PgHaWire->new($pool->port)->must(@_); }
 sub direct { return PgHaWire->new($cluster->node($primary)->{port})->must(@_); }
 sub elsewhere { return PgHaWire->new($cluster->node($primary)->{port}, database => 'template1')->must(@_); }
+sub documented { return map { $_->{text} } PgHaManual::commands_of(@_); }
 sub others { return grep { $_ ne $primary } $cluster->names; }
 sub with_row { return ('BEGIN', "SELECT FROM guard WHERE id = $_[0] FOR UPDATE"); }
 sub sleep_here { return "SELECT pg_sleep(600) WHERE current_setting('pg_ha.node_name') = '$primary'"; }
@@ -128,16 +130,33 @@ my $count_holders = 'SELECT count(*) FROM ha_routed_sessions WHERE NOT can_move'
 $cluster->until_true(60, 'idle row locks make a holder, also with pings',
     sub { $pinging->must('', 'SELECT 1', 'TABLE pg_am') && $working->must('TABLE t')->value($count_holders) >= 2 });
 is($working->must('TABLE t')->value($count_holders), 2, 'those of a working transaction and implicit ones do not');
-safety(is(direct()->query('SELECT ha_switchover()'), $refused, 'a switchover is refused for idle row locks'));
-is($keycloak->query('COMMIT'), $committed, 'whose holder continues');
-$_->must('ROLLBACK') for splice(@no_holders), $pinging, $working;
-my $patient = direct(q{SET pg_ha.lock_holder_timeout = '4min'});
-$keycloak->must(with_row(1));
-$patient->put(simple('SELECT ha_switchover()'));
-like(join('', $patient->next_message, $patient->next_message), qr/waits, because/, 'it waits for a young row lock too');
-$patient->cancel;
-$patient->answer;
-$keycloak->must('ROLLBACK');
+wait_for_holders(0, 3);
+my $obstacle = 'SELECT obstacle FROM ha_switchover_check()';
+is(direct()->value($obstacle), 'NULL', 'idle row locks refuse no switchover');
+$pinging->must('SELECT pg_advisory_xact_lock(2)');
+safety(is(direct()->query('SELECT ha_switchover()'), $refused, 'but they hide no advisory lock'));
+$_->must('ROLLBACK') for splice(@no_holders), $pinging;
+
+# -- a job queue, a daemon whose role is exempt, and a pinned listener
+direct('CREATE ROLE daemon LOGIN', documented('docs/router.md', 'When a switchover waits'),
+    'CREATE UNLOGGED TABLE workers ()');
+my @daemon = ('BEGIN', 'SAVEPOINT s', 'SELECT pg_advisory_xact_lock(5)');
+my ($daemon, $carried) = map { PgHaWire->new($router->port, user => 'daemon')->must(@$_) } \@daemon, [ with_lock(6) ];
+my $migration = session(with_lock(4), 'SAVEPOINT s');
+my $minion = session('LISTEN jobs', 'TABLE workers');
+wait_for_obstacle();
+like(direct()->value($obstacle), qr/user "postgres"/, 'the exemption of one role does not apply to another');
+$migration->must('ROLLBACK');
+$ctl->says(0, qr/\A(?=.* daemon .*without a wait)(?=.*used an unlogged table)(?!.*It listens)/s,
+    'the dry run names the sessions that would end, with the true reasons', qw(switchover --dry-run -d), $ctl->conninfo);
+$ctl->says(0, qr/\A(?!.*waits).*is the primary/s, 'neither makes a switchover wait', qw(switchover -d), $ctl->conninfo);
+safety(is($_->answer, $ended, 'a session ends with its lock')) for $keycloak, $working, $daemon;
+is($carried->query('COMMIT'), $committed, 'an exempt holder is still carried if it can be');
+is($minion->answer, $ended, 'a pinned session ends');
+like($minion->error('D'), qr/unlogged table/, 'for the state that no switchover carries');
+$ctl->says(0, qr/--end-lock-holders.*--accept-slot-loss/s, "pg_hactl @$_ has the options of a switchover", @$_, '--help')
+    for ['switchover'], ['drill'], ['leave'], ['restart'], ['site'], [qw(backup setup)];
+wait_for_standbys();
 
 # -- a refusal
 my $listener = session('LISTEN news', 'SELECT pg_advisory_lock(3)');
@@ -293,7 +312,7 @@ $ctl->says(0, qr/is the primary/, 'the operator overrides the refusal', qw(switc
 $primary = $cluster->wait_primary(others());
 safety(is($_->answer, $ended, 'the session of a holder ends at once')) for @holders;
 like($holders[0]->error('D'), qr/advisory locks, locks from LOCK TABLE/, 'with the reason');
-is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 1, 'and is counted');
+is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 3, 'and is counted');
 is($flyway->query('COMMIT'), $committed, 'a holder that can be carried survives');
 
 # -- holders that do not arrive in time
@@ -351,11 +370,16 @@ $cluster->start($old);
 wait_for_standbys();
 @holders = (idle_holders(), session(with_row(1)), pooled(with_row(2)),
     session(with_lock(4))->put(simple('SELECT pg_sleep(600)')));
+direct('ALTER ROLE app LOGIN', documented('docs/clients.md', 'Lost transactions'));
+my @unretrying = map { PgHaWire->new($_->port, user => 'app') } ($router, $pool) x 2;
+push @holders, map { $_->must('BEGIN', 'INSERT INTO whole DEFAULT VALUES') } splice @unretrying, 2;
 my ($bystander, @pingers) = map { session('BEGIN', 'TABLE t') } 1 .. 4;
 wait_event('PgSleep', 1);
 wait_for_holders(5, 3);
 $cluster->kill_everything($primary);
 safety(is($_->answer, $ended, 'so does a failover')) for @holders;
+like($holders[-1]->error('M'), qr/transaction was rolled back/, 'also any transaction whose role asks for that');
+is($_->query('SELECT 1'), '1; SELECT 1; ready I', 'whose idle sessions still move') for @unretrying;
 for my $ping (simple(''), extended('-- ping') . sync, sync) {
     my $session = shift @pingers;
     safety(is($session->request($ping), 'ERROR 40001; ready E', 'a ping fails in a lost transaction'));

@@ -44,7 +44,8 @@ routing::PoolFigures Pool::figures(Instant now) const {
     routing::PoolFigures sum{.size = static_cast<std::uint32_t>(size),
                              .waits = waits,
                              .waited_us = microseconds_of(waited),
-                             .pinned_clients = pinned_clients};
+                             .pinned_clients = pinned_clients,
+                             .is_paused = is_paused};
     for (const auto &[key, group] : groups) {
         sum.clients += static_cast<std::uint32_t>(group.use_count() - 1);
         for (const std::list<Waiter *> *queue : {&group->urgent, &group->queue}) {
@@ -122,6 +123,10 @@ void ServerPools::count(const PooledBackend &backend, int step) {
         return;
     const auto change = static_cast<std::size_t>(step);
     (backend.is_leaving() ? leaving_ : backends_) += change;
+    if (backend.is_kept && !backend.is_leaving()) {
+        kept_ += change;
+        group.pool.kept += change;
+    }
     if (backend.is_kept || (backend.irreplaceable_since && !is_injected(InjectedBug::irreplaceable_counted)))
         return;
     (backend.is_leaving() ? group.pool.leaving : group.pool.shared) += change;

@@ -134,6 +134,7 @@ struct Group {
 struct Pool {
     std::size_t size = 0;
     std::size_t shared = 0;
+    std::size_t kept = 0;
     std::size_t leaving = 0; // no login takes their places before their processes have exited
     bool is_paused = false;
     std::map<std::pair<Digest, bool>, std::shared_ptr<Group>> groups{};
@@ -233,6 +234,8 @@ private:
     void watch_exits(Group &group, bool server_answers);
 
     // pool_growth.cpp
+    [[nodiscard]] std::size_t configured_max() const;
+    [[nodiscard]] std::size_t spare_places() const { return configured_max() / 20 + 1; }
     [[nodiscard]] std::size_t backends_max() const;
     [[nodiscard]] std::size_t size_for(const Group &group) const;
     [[nodiscard]] bool pool_has_room(const Group &group) const { return group.pool.shared < size_for(group); }
@@ -250,8 +253,9 @@ private:
     std::shared_ptr<Group> first_logins_ = std::make_shared<Group>(Group{*this, no_pool_});
     std::shared_ptr<Group> unpooled_ = std::make_shared<Group>(Group{*this, no_pool_});
 
-    // Of all pools. The first does not include the second.
+    // Of all pools. The first includes the second, but not the third.
     std::size_t backends_ = 0;
+    std::size_t kept_ = 0;
     std::size_t leaving_ = 0;
 
     std::size_t connections_max_ = 0; // 0: not known yet

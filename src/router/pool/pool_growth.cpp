@@ -56,10 +56,15 @@ auto value_of(const PooledBackend &idle) {
 } // namespace
 
 // A tenth stays free for first logins and for direct connections.
-std::size_t ServerPools::backends_max() const {
+std::size_t ServerPools::configured_max() const {
     const std::size_t of_server = connections_max_ != 0 ? connections_max_ : SIZE_MAX;
     const std::size_t wanted = context_.limits.backends_max;
     return wanted != 0 ? std::min(wanted, of_server) : std::max<std::size_t>(of_server - of_server / 10 - 1, 1);
+}
+
+// Kept backends never yield. If they have nearly all places, a few more are left for the other pools.
+std::size_t ServerPools::backends_max() const {
+    return std::clamp(kept_ + spare_places(), configured_max(), configured_max() + spare_places());
 }
 
 // A kept backend did not count toward the size, so neither does the login that replaces it. All shared backends may be
@@ -127,6 +132,9 @@ bool ServerPools::make_room(Group &needy) {
     if (context_.now() < std::max(needy.grows_at, needy.holds_back_until) || expects_refusal(needy, context_.now()))
         return false;
     if (awaits_trial_login(needy, context_.now()))
+        return false;
+    // The clients of this pool would keep the spare places too.
+    if (needy.pool.kept >= spare_places() && kept_ + needy.pool.shared >= configured_max())
         return false;
     while (!pool_has_room(needy))
         if (!take_from_others(needy, groups_of(&needy.pool)))

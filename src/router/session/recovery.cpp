@@ -36,9 +36,7 @@ Error cannot_move(std::string detail) {
 
 bool Recovery::takes_announced_loss(const routing::Unavailable &report) {
     ticket_ = report.ticket;
-    const bool can_recover = core_.can_move() && (conversation_.can_resend() || conversation_.can_fail());
-    return report.ends_session || !core_.is(State::forwarding) ||
-           (can_recover && attempts_.interruptions < interruptions_max);
+    return report.ends_session || !core_.is(State::forwarding) || attempts_.interruptions < interruptions_max;
 }
 
 void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announced) {
@@ -66,7 +64,9 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
     if (was_serving && core_.client_has_terminated() && !announced) {
         core_.end(std::nullopt);
     } else if ((!moves && had_own_state) || (was_serving && conversation_.client_is_inside_message())) {
-        const routing::PinText &reason = routing::text_of(moves ? routing::Pin::protocol : core_.pin());
+        const routing::Pin hidden = conversation_.mobility().hidden_pin;
+        const routing::Pin own = hidden != routing::Pin::none ? hidden : core_.pin();
+        const routing::PinText &reason = routing::text_of(moves ? routing::Pin::protocol : own);
         const bool may_be_busy = !conversation_.requests().is_tracked();
         core_.end(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
     } else if (was_serving && !is_resolving && core_.in_transaction() && lost.reports().external_effects) {
@@ -80,7 +80,21 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
             give_up_replay(replayer_.note_lost_backend(has_crashed));
         else
             replayer_.prepare(core_.can_move() && !has_ticket(), 0);
+        // A request first needs its outcome, and a ticket may carry the transaction.
+        if (!is_resolving && !has_ticket() && has_lost_transaction())
+            disconnect_if_wanted();
     }
+}
+
+// Returns true if the session has ended. The caller knows that no unanswered request has committed.
+bool Recovery::disconnect_if_wanted() {
+    if (conversation_.mobility().ends_with_transaction && !core_.has_ended())
+        core_.end("transaction_lost",
+                  Error{"57P01",
+                        std::string("terminating connection: ") + routing::text_of_loss(has_left_standby_).message,
+                        routing::text_of(conversation_.transcript().obstacle()).detail,
+                        "Reconnect, and retry the transaction."});
+    return core_.has_ended();
 }
 
 void Recovery::take_over_from_reader(std::int64_t start_time) {
@@ -92,7 +106,7 @@ void Recovery::take_over_from_reader(std::int64_t start_time) {
         conversation_.transcript().clear();
     else if (!replayer_.has_replay())
         give_up_replay(routing::ReplayObstacle::protocol);
-    if (!can_continue) {
+    if (!can_continue && !core_.has_ended()) {
         has_left_standby_ = true;
         repeat_or_fail();
         has_left_standby_ = core_.in_transaction();
@@ -149,6 +163,8 @@ void Recovery::resolve(const routing::Outcome &outcome) {
         return core_.end(lost_locks().code, cannot_move(lost_locks().reason));
     if (outcome.continues_transaction)
         core_.attach(core_.main(), replayer_.state(), {.continues_block = true, .pin = core_.pin_of_router()});
+    else if (has_lost_transaction() && disconnect_if_wanted())
+        return;
     if (!was_resolving || !conversation_.is_busy())
         return;
     if (outcome.continues_transaction)
@@ -203,6 +219,8 @@ void Recovery::repeat_or_fail() {
     if (!conversation_.can_fail())
         return core_.end("not_repeatable", cannot_move("Its requests were rolled back, and cannot be sent again."));
     interrupted["failed"]++;
+    if (disconnect_if_wanted())
+        return;
     const routing::LossText text = routing::text_of_loss(has_left_standby_);
     conversation_.fail(
         {"40001", text.message, routing::text_of(conversation_.transcript().obstacle()).detail, text.hint});
@@ -230,6 +248,8 @@ void Recovery::give_up_replay(Replayer::Failure failure) {
         has_left_standby_ = has_failed_read_ = true;
     const bool had_begun_answer = replayer_.give_up(*failure);
     core_.close_main();
+    if (core_.in_transaction() && !core_.is(State::resolving) && disconnect_if_wanted())
+        return;
     if (had_begun_answer && !(attempts_.cancelled && conversation_.can_fail()))
         repeat_or_fail();
 }

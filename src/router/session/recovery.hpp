@@ -68,6 +68,7 @@ private:
     bool takes_commit(const routing::Outcome &outcome, const Unresolved &unresolved);
     void take_verdict(const routing::Outcome &outcome, const Unresolved &unresolved);
     void repeat_or_fail();
+    bool disconnect_if_wanted();
 
     SessionCore &core_;
     Conversation &conversation_ = core_.conversation();

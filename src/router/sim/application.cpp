@@ -187,7 +187,8 @@ void Application::step_done(const std::string &failure) {
 
 // A session may end with 28P01 long after a new password. On the split port, a replay may get another answer.
 void Application::fail_round(const std::string &failure) {
-    const bool is_excused = failure == "28P01" || (failure == "40001" && login_.port == Port::split);
+    const bool is_lost = failure == (login_.options == Database::options_that_disconnect ? "57P01" : "40001");
+    const bool is_excused = failure == "28P01" || (is_lost && login_.port == Port::split);
     const bool has_starved = failure == "53300" || failure == "57P03" || failure == "08P01";
     network_.require(is_excused || !(is_last_round_ || (expects_service_ && has_starved)),
                      "once the faults have ended, each client is served: " +

@@ -70,6 +70,9 @@ public:
     // Another session takes this lock between each loss of a transaction and its replay, and never releases it.
     static constexpr std::string_view contested_lock = "contested";
 
+    // These startup options stand for pg_ha.on_lost_transaction = disconnect.
+    static constexpr std::string_view options_that_disconnect = "1";
+
     enum class Stop { switchover, crash, power_loss };
 
     Database(Network &own_network, std::size_t connections);

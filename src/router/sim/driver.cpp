@@ -144,6 +144,8 @@ void Driver::take_message(const Piece &piece) {
         request.failure = error_field(body, 'C');
         network_.require(request.failure == "40001" || (request.failure == "57014" && has_cancelled_),
                          "a statement fails only with 40001, or if its own client has cancelled it");
+        network_.require(request.failure != "40001" || login_.options != Database::options_that_disconnect,
+                         "a session that wants to end with its transaction gets no 40001");
         if (std::string sync = message('S'); std::exchange(unfinished_, std::nullopt))
             wire_->send(sync);
     } else if (piece.type == 'Z' || (piece.type == 'n' && unfinished_)) {

@@ -238,6 +238,7 @@ void Process::report_state() {
     pins.found |= session_lock_.empty() ? 0 : bit_of(routing::Pin::advisory_locks);
     routing::Mobility mobility = pins.mobility(request_.pooled, routing::own_capabilities);
     mobility.may_replay = database_.replays_transactions;
+    mobility.ends_with_transaction = options_ == Database::options_that_disconnect;
     if (std::exchange(reported_mobility_, mobility) != mobility)
         report(mobility);
 }

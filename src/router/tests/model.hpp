@@ -53,6 +53,7 @@ struct Database {
     std::uint64_t server_start = 1;
     bool refuses_logins = false;
     bool replays = false;
+    bool disconnects = false; // pg_ha.on_lost_transaction
 
     // "TAKE <name>" stores this value in a row, and returns that row. To blind the router's comparison, it can return
     // the first row of that name instead.
@@ -227,8 +228,8 @@ private:
     }
 
     void finish_login() {
-        if (database_.replays)
-            report(routing::Mobility{.may_replay = true});
+        if (database_.replays || database_.disconnects)
+            report(routing::Mobility{.may_replay = database_.replays, .ends_with_transaction = database_.disconnects});
         ready();
     }
 

@@ -99,6 +99,25 @@ TEST_F(BusyPools, AllPoolsTogetherStayBelowMaxConnections) {
         EXPECT_EQ(pool.shared, 3U) << name.role;
 }
 
+TEST_F(BusyPools, KeptBackendsLeaveAPlaceForAnotherPool) {
+    add_clients(30, "keeps", 0);
+    for (int i = 0; i < 100; i++, now += 100ms) {
+        pools.tick({}, true);
+        pools.serve();
+        for (BusyClient &client : clients)
+            if (PooledBackend *backend = std::exchange(client.backend, nullptr)) {
+                backend->admitted.connections_max = 21;
+                pools.finish_login(*backend, *client.group);
+                backend->reason_to_keep = "listen";
+            }
+    }
+    add_clients(3, "other", 0);
+    EXPECT_EQ(run_for(2s), 1);
+    EXPECT_GT(clients.back().turns, 50);
+    EXPECT_EQ(logins, 1);
+    EXPECT_EQ(clients.front().group->backends.size(), 18U);
+}
+
 TEST_F(BusyPools, OneLoginTriesThePasswordBeforeOthersFollow) {
     add_clients(1, "app", 0);
     run_for(1s);

@@ -20,6 +20,16 @@ TEST(SessionPins, MovingAndSharingAreIndependent) {
     EXPECT_EQ(SessionPins{.of_login = Pin::password}.mobility(false, 0), Mobility{Pin::password});
 }
 
+TEST(SessionPins, WhatATicketCarriesHidesNoOtherPin) {
+    const PinSet unlogged = bit_of(Pin::unlogged_tables);
+    EXPECT_EQ(SessionPins{.found = bit_of(Pin::listen) | unlogged}.mobility(false, 0),
+              (Mobility{.pin = Pin::listen, .hidden_pin = Pin::unlogged_tables}));
+    EXPECT_EQ((SessionPins{.found = pins_of_ticket, .of_login = Pin::password}.mobility(false, 0).hidden_pin),
+              Pin::password);
+    EXPECT_EQ(SessionPins{.found = pins_of_ticket}.mobility(false, 0).hidden_pin, Pin::none);
+    EXPECT_EQ(SessionPins{.found = bit_of(Pin::held_cursors) | unlogged}.mobility(false, 0).hidden_pin, Pin::none);
+}
+
 TEST(SessionPins, AnOlderRouterGetsAPinForALockHolder) {
     const SessionPins holder = {.holds_transaction_locks = true};
     EXPECT_EQ(holder.mobility(false, own_capabilities), Mobility{.holds_transaction_locks = true});

@@ -4,6 +4,7 @@
 // contrib/prometheus have the same limits.
 #include "checks.hpp"
 
+#include "pool_check.hpp"
 #include "shared/compat.hpp"
 #include "shared/health.hpp"
 #include "shared/shmem.hpp"
@@ -246,6 +247,8 @@ constexpr Check checks[] = {
     {"clock_offset_seconds", clock_offset, "Synchronize the clocks with chrony or systemd-timesyncd. No guarantee of pg_ha depends on them."},
     {"certificate_seconds_left", certificate_left,
      "Renew ssl_cert_file (for clients, or of a witness) or pg_ha.ssl_cert_file. The member loads the new files, or logs why not."},
+    {"pool_starvation_seconds", pool_starvation,
+     "See ha_pooled_backends. List a library without session state in pg_ha.repeatable_libraries, or raise max_connections and --max-backends."},
 };
 static_assert(std::size(checks) == ha_checks_max);
 static_assert(std::string_view(checks[ha_wal_stall_row].name) == "wal_stall_seconds");

@@ -2,6 +2,7 @@
 //
 // The rows of the views ha_routed_sessions, ha_pools and ha_pooled_backends.
 #include "routed/login/login.hpp"
+#include "routing/decisions.hpp"
 #include "shared/drain.hpp"
 #include "shared/sessions.hpp"
 
@@ -66,7 +67,8 @@ void put_lock_holder(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid)
     const bool is_carried = obstacle == CarryObstacle::none;
     const char *reason =
         is_carried ? text.reason
-                   : psprintf("%s A switchover cannot carry them: %s.", text.reason, describe_obstacle(obstacle));
+                   : psprintf("%s A switchover cannot carry them: %s.%s", text.reason, describe_obstacle(obstacle),
+                              slot.holder.may_end ? " It ends this session without a wait." : "");
     Datum values[] = {UInt32GetDatum(pid),     router_address_of(slot),        BoolGetDatum(slot.read_only),
                       BoolGetDatum(false),     CStringGetTextDatum(text.code), CStringGetTextDatum(reason),
                       BoolGetDatum(is_carried)};
@@ -103,6 +105,9 @@ void put_routed_session(const ReturnSetInfo *result, SessionSlot &slot, uint32 p
     routing::Pin pin = pin_of(&slot);
     if (pin == routing::Pin::transaction_locks)
         pin = routing::Pin::none;
+    if (const routing::Pin hidden = slot.hidden_pin;
+        hidden != routing::Pin::none && (bit_of(pin) & routing::pins_of_ticket) != 0)
+        pin = hidden;
     if (pin == routing::Pin::none && !login_is_repeatable(slot))
         pin = routing::Pin::login;
     const bool can_move = pin == routing::Pin::none;

@@ -128,13 +128,8 @@ const char *obstacle_of_lock_holders(Holders holders) {
     ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: %s", obstacle),
                     errdetail("Other connections may be working under these locks, and would continue without them."),
                     errhint("If it is a job, try again when it has finished. A process that leads by this lock never releases it: "
-                            "stop that process, or end its session with --end-lock-holders of pg_hactl or SET pg_ha.end_lock_holders = on.")));
-}
-
-// A transaction with row locks could become a holder during the drain.
-bool holder_may_outlast_drain() {
-    const auto has_row_locks = [](const SessionSlot &slot) { return slot.holder.has_row_locks; };
-    return obstacle_of_lock_holders(Holders::all) != nullptr || (!guc_end_lock_holders && std::ranges::any_of(session_slots(), has_row_locks));
+                            "end its session with --end-lock-holders of pg_hactl, or SET pg_ha.end_lock_holders = on. "
+                            "To exempt only that application from now on, give its role this setting.")));
 }
 
 // No client is held meanwhile, because a holder may be waiting for any other transaction. The wait ends at a moment
@@ -142,7 +137,7 @@ bool holder_may_outlast_drain() {
 void wait_for_lock_holders() {
     TimestampTz short_since = GetCurrentTimestamp();
     const TimestampTz deadline = TimestampTzPlusMilliseconds(short_since, guc_lock_holder_timeout_ms);
-    for (bool has_announced = false; holder_may_outlast_drain(); pause_briefly()) {
+    for (bool has_announced = false; obstacle_of_lock_holders(Holders::all) != nullptr; pause_briefly()) {
         const TimestampTz now = GetCurrentTimestamp();
         if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {
             if (now >= deadline)

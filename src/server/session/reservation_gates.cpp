@@ -9,6 +9,7 @@
 #include "fence.hpp"
 #include "shared/compat.hpp"
 #include "shared/drain.hpp"
+#include "shared/guc.hpp"
 #include "shared/own_locks.hpp"
 #include "shared/sessions.hpp"
 #include "statements.hpp"
@@ -133,10 +134,11 @@ void check_locks_from_standby() {
             taken = table;
     });
     if (OidIsValid(taken))
-        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                        errmsg("could not keep a lock on the relation with OID %u", taken),
-                        errdetail("A transaction that holds a conflicting lock is moving in a switchover."),
-                        errhint("Retry the transaction.")));
+        ereport(guc_on_lost_transaction == lost_transaction_disconnect ? FATAL : ERROR,
+                (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                 errmsg("could not keep a lock on the relation with OID %u", taken),
+                 errdetail("A transaction that holds a conflicting lock is moving in a switchover."),
+                 errhint("Retry the transaction.")));
 }
 
 void note_c_function(Oid function) {

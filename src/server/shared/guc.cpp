@@ -69,6 +69,7 @@ int guc_reclaim_timeout_ms = 0;
 int guc_lock_holder_timeout_ms = 0;
 bool guc_end_lock_holders = false;
 bool guc_repeat_requests = true;
+int guc_on_lost_transaction = lost_transaction_error_only;
 bool guc_reuse_plans = true;
 int guc_replay_transactions = replay_off;
 int guc_key_lifetime_s = 0;
@@ -87,6 +88,9 @@ constexpr config_enum_entry mode_values[] = {
 
 constexpr config_enum_entry fence_reads_values[] = {
     {"off", fence_reads_off, false}, {"error", fence_reads_error, false}, {nullptr, 0, false}};
+
+constexpr config_enum_entry on_lost_transaction_values[] = {
+    {"error", lost_transaction_error_only, false}, {"disconnect", lost_transaction_disconnect, false}, {nullptr, 0, false}};
 
 constexpr config_enum_entry replay_transactions_values[] = {
     {"off", replay_off, false},
@@ -383,10 +387,13 @@ void define_routing() {
                             "The switchover is then refused.", &guc_lock_holder_timeout_ms, 10000, 0, 240000,
                             PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.end_lock_holders", "Lets a switchover end the routed sessions whose transaction's locks it cannot carry.",
-                             "It applies to the session that requests the switchover.", &guc_end_lock_holders, false, PGC_USERSET, 0, nullptr, nullptr,
-                             nullptr);
+                             "It applies to all of them if the requesting session has it, and otherwise to those that have it.",
+                             &guc_end_lock_holders, false, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+    DefineCustomEnumVariable("pg_ha.on_lost_transaction", "Sets what a routed session gets if a change of primary has rolled back its transaction.",
+                             "With error, it gets SQLSTATE 40001 and continues. With disconnect, it ends, as a direct session does.",
+                             &guc_on_lost_transaction, lost_transaction_error_only, on_lost_transaction_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.reuse_plans", "Lets a backend of pg_ha_router reuse the plans of unnamed statements.",
                              "It applies only to plans that cannot depend on the values of the parameters.", &guc_reuse_plans, true, PGC_USERSET, 0,
                              nullptr, nullptr, nullptr);

@@ -70,6 +70,9 @@ enum ReplayTransactions { replay_off,
                           replay_on,
                           replay_keep_keys };
 extern int guc_replay_transactions; // user; ReplayTransactions
+enum OnLostTransaction { lost_transaction_error_only,
+                         lost_transaction_disconnect };
+extern int guc_on_lost_transaction; // user; OnLostTransaction
 extern bool guc_trace;              // sighup; protocol trace lines in the server log
 
 config_generic *guc_find(const char *name); // a setting of PostgreSQL's; FATAL: this version has none of that name

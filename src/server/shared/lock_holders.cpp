@@ -95,7 +95,7 @@ CarryObstacle carry_obstacle_of(SessionSlot *slot, bool cluster_carries) {
 SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle) {
     const bool cluster_carries = cluster_carries_transactions();
     for (SessionSlot &slot : session_slots()) {
-        if (&slot == own_session_slot() || !is_lock_holder(&slot))
+        if (&slot == own_session_slot() || !is_lock_holder(&slot) || slot.holder.may_end)
             continue;
         if (holders == Holders::long_running && !is_long_running(slot))
             continue;
@@ -108,7 +108,7 @@ SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle) {
 
 SessionSlot *find_lock_holder() {
     for (SessionSlot &slot : session_slots())
-        if (is_lock_holder(&slot))
+        if (is_lock_holder(&slot) && !slot.holder.may_end)
             return &slot;
     return nullptr;
 }

@@ -2,7 +2,8 @@
 //
 // A lock holder is a routed session whose client has been told that its open transaction has an advisory lock or a
 // lock from LOCK TABLE, or that has idled with explicit row locks for longer than a drain. Other connections may work
-// under that lock, so a switchover must never drop it unasked.
+// under that lock, so the session ends with it. A switchover must not drop an advisory or table lock unasked. It does
+// drop row locks, because a job queue is never without them.
 #pragma once
 
 extern "C" {
@@ -38,12 +39,12 @@ bool is_lock_holder(SessionSlot *slot);
 // True if the drain is on, and each member that may become the primary would enforce the reservation.
 bool cluster_carries_transactions();
 
-// These need a transaction. The second returns a holder that the switchover of this backend would end, or null.
+// These need a transaction. The second returns a holder that refuses the switchover of this backend, or null.
 CarryObstacle carry_obstacle_of(SessionSlot *slot, bool cluster_carries);
 enum class Holders { all, long_running };
 SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle);
 
-// Returns any holder, or null. It raises no error.
+// Returns any holder that a switchover must not end, or null. It raises no error.
 SessionSlot *find_lock_holder();
 
 // The process ID, user, database and application of a holder. It raises no error.

@@ -19,8 +19,8 @@ struct LockHolder {
     pg_atomic_uint32 pid;
     volatile CarryObstacle obstacle;
     volatile bool has_begun_answer;
-    volatile bool has_row_locks; // it may become a holder by idling
-    int64 transaction_start;     // TimestampTz
+    volatile bool may_end;   // in a switchover that cannot carry it
+    int64 transaction_start; // TimestampTz
     char user[NAMEDATALEN];
     char database[NAMEDATALEN];
     char application[NAMEDATALEN];
@@ -66,6 +66,7 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     routing::Splitting splitting;
     bool read_only;
     volatile routing::Pin pin;
+    volatile routing::Pin hidden_pin; // as in routing::Mobility, or the router's
     char router_address[48];
 
     // The routed backend that routing::Untracked has named. Writer: its router's status connection.
@@ -74,6 +75,7 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     // In a pool, the cancel key changes with the client.
     bool is_pooled;
     volatile bool is_kept;
+    char kept_for[NAMEDATALEN]; // the library of the first volatile function that the client has called, or empty
 
     // The signals for the client with that key (routed/link/client_pids.hpp). Writer: their senders.
     pg_atomic_uint32 signals_begun;

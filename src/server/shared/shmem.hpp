@@ -186,7 +186,7 @@ struct ManagerNote {
 
 // ---- health ------------------------------------------------------------------------------------
 
-inline constexpr int ha_checks_max = 8;
+inline constexpr int ha_checks_max = 9;
 inline constexpr int ha_wal_stall_row = 1;
 
 struct HealthRow {

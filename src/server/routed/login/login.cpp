@@ -78,7 +78,6 @@ const char *scram_keys_of_login(const Port *port) {
 void release_slot(int /*code*/, Datum argument) {
     auto *slot = reinterpret_cast<SessionSlot *>(argument); // NOLINT(performance-no-int-to-ptr)
     pg_atomic_write_u64(&slot->brief_state_start, 0);
-    slot->holder.has_row_locks = false;
     pg_atomic_write_u32(&slot->routed_pid, 0);
 }
 
@@ -144,6 +143,8 @@ void take_session_slot(std::string_view backend_key) {
     pg_atomic_write_u32(&slot->cancel_is_pending, 0);
     slot->is_pooled = routed.is_pooled();
     slot->is_kept = false;
+    slot->kept_for[0] = '\0';
+    slot->hidden_pin = routing::Pin::none;
     pg_atomic_write_u32(&slot->signals_ended, pg_atomic_read_u32(&slot->signals_begun));
     pg_atomic_write_u64(&slot->pool_reported_ns, 0);
     pg_atomic_write_u32(&slot->untracked_pid, 0);

@@ -19,6 +19,7 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/proclang.h"
+#include "shared/sessions.hpp"
 #include "utils/builtins.h"
 #include "utils/varlena.h"
 }
@@ -41,7 +42,8 @@ std::string_view library_of(HeapTuple function) {
 
 // The entry "postgis" also stands for "postgis-3".
 bool is_repeatable_library(std::string_view library) {
-    const char *known = "autoinc,insert_username,lo,moddatetime,pg_stat_statements,pgcrypto,postgis,refint,uuid-ossp";
+    const char *known =
+        "autoinc,insert_username,lo,moddatetime,pg_repack,pg_stat_statements,pg_trgm,pgcrypto,postgis,refint,uuid-ossp";
     List *entries = NIL;
     if (!SplitGUCList(psprintf("%s%s%s", known, guc_repeatable_libraries[0] != 0 ? "," : "", guc_repeatable_libraries),
                       ',', &entries))
@@ -62,6 +64,17 @@ bool is_support_function(const FormData_pg_proc *function) {
     return is_internal(function->prorettype) || std::any_of(arguments, arguments + function->pronargs, is_internal);
 }
 
+// A client has not asked for a trigger or for what that calls, so it cannot rely on their memory.
+bool is_for_trigger(const FormData_pg_proc *function) {
+    return function->prorettype == TRIGGEROID || function->prorettype == EVENT_TRIGGEROID ||
+           DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0)) > 0;
+}
+
+void keep_backend_for(std::string_view library) {
+    if (!std::exchange(session_pins.has_backend_memory, true))
+        snprintf(own_session_slot()->kept_for, NAMEDATALEN, "%.*s", static_cast<int>(library.size()), library.data());
+}
+
 void before_c_function(HeapTuple row) {
     const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
     if (function->provolatile != PROVOLATILE_VOLATILE || is_support_function(function))
@@ -72,11 +85,12 @@ void before_c_function(HeapTuple row) {
         const std::string_view name = NameStr(function->proname);
         if (!function->proretset && !name.starts_with("ha_transaction_") && !name.ends_with("_primary") &&
             !name.ends_with("_check")) {
-            session_pins.has_backend_memory = true;
+            keep_backend_for(library);
             before_external_effects();
         }
     } else if (!is_repeatable_library(library)) {
-        session_pins.has_backend_memory = true;
+        if (!is_for_trigger(function))
+            keep_backend_for(library);
         if (!routed.has_external_effects)
             wait_for_drain();
         before_external_effects();
@@ -147,19 +161,22 @@ void before_user_function(Oid function) {
     HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
     if (!HeapTupleIsValid(row))
         return;
-    const Oid language = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang;
+    const auto *form = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
+    const Oid language = form->prolang;
     const bool is_procedural = language != ClanguageId && language != SQLlanguageId && language != INTERNALlanguageId;
     const bool has_interpreter = is_procedural && language != get_language_oid("plpgsql", true);
     if (language == ClanguageId)
         before_c_function(row);
     else if (!has_interpreter)
         before_cached_function(row);
+    const bool pins = has_interpreter && !(routed.is_pooled() && is_for_trigger(form));
     ReleaseSysCache(row);
     // Once the router knows of the pin, it tries nothing again.
     if (has_interpreter && !has_used_interpreter) {
-        note_lasting_state(routing::Pin::loaded_code);
+        if (pins)
+            note_lasting_state(routing::Pin::loaded_code);
         before_external_effects();
-        has_used_interpreter = true;
+        has_used_interpreter = pins;
     }
 }
 

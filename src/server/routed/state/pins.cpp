@@ -30,6 +30,7 @@ void publish_departure() {
 void report_mobility() {
     routing::Mobility now = session_pins.mobility(routed.is_pooled(), routed.capabilities);
     now.may_repeat = guc_repeat_requests;
+    now.ends_with_transaction = guc_on_lost_transaction == lost_transaction_disconnect;
     now.idle_timeout_ms = IdleSessionTimeout;
     now.idle_in_transaction_timeout_ms = IdleInTransactionSessionTimeout;
     now.configuration = routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0;
@@ -72,6 +73,7 @@ void note_pin_of_router(Pin pin) {
     const bool router_counts =
         routed.has(routing::reports_pins) && routed.is_pooled() && !is_kept && of_session == Pin::unlogged_tables;
     own_session_slot()->pin = of_session != Pin::none && !router_counts ? of_session : of_transaction;
+    own_session_slot()->hidden_pin = reported_mobility.hidden_pin != Pin::none ? reported_mobility.hidden_pin : pin;
     own_session_slot()->is_kept = is_kept;
 }
 

@@ -156,8 +156,9 @@ CarryObstacle describe_transaction(std::string_view advisory_locks, const TableL
     return CarryObstacle::none;
 }
 
-void publish_holder(CarryObstacle obstacle) {
+void publish_holder(CarryObstacle obstacle, bool has_only_row_locks = false) {
     LockHolder &holder = own_session_slot()->holder;
+    holder.may_end = has_only_row_locks || guc_end_lock_holders;
     holder.obstacle = obstacle;
     holder.has_begun_answer = false;
     session_pins.holds_transaction_locks = true;
@@ -179,6 +180,13 @@ void withdraw_holder() {
     pg_atomic_write_u32(&own_session_slot()->holder.pid, 0);
     emptied(&transaction_description);
     session_pins.holds_transaction_locks = session_pins.can_carry_transaction = false;
+}
+
+void check_row_locks() {
+    if (transaction_traits.has_idle_row_locks)
+        publish_holder(CarryObstacle::write, true);
+    else
+        withdraw_holder();
 }
 
 // No gate has stopped a query that began while this server was a standby. It fails as in a conflict with recovery.
@@ -229,7 +237,6 @@ bool idles_with_row_locks() {
     if (traits.locks_rows_in == InvalidSubTransactionId || is_holder ||
         !TransactionIdIsValid(GetTopTransactionIdIfAny()))
         return false;
-    own_session_slot()->holder.has_row_locks = true;
     traits.idle_since = traits.idle_since != 0 ? traits.idle_since : GetCurrentTimestamp();
     return traits.has_idle_row_locks =
                router_is_silent_until(TimestampTzPlusMilliseconds(traits.idle_since, departure_timeout_ms()));
@@ -309,15 +316,13 @@ void note_unrepeatable_request() {
 void check_transaction_locks() {
     if (routed.request.splitting == routing::Splitting::standby || planted(Bug::transaction_locks_unreported))
         return;
-    if (transaction_traits.has_idle_row_locks)
-        return publish_holder(CarryObstacle::write);
     if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
-        return withdraw_holder();
+        return check_row_locks();
     Buffer advisory_locks = new_buffer();
     encode_advisory_locks(&advisory_locks, LockScope::transaction);
     const TableLocks tables = own_table_locks();
     if (advisory_locks.view().empty() && (tables.all_modes & transaction_traits.explicit_modes) == 0)
-        return withdraw_holder();
+        return check_row_locks();
     emptied(&transaction_description);
     const CarryObstacle obstacle = find_carry_obstacle(tables);
     publish_holder(obstacle != CarryObstacle::none ? obstacle : describe_transaction(advisory_locks.view(), tables));
@@ -325,7 +330,6 @@ void check_transaction_locks() {
 
 void forget_transaction_locks() {
     transaction_traits = {};
-    own_session_slot()->holder.has_row_locks = false;
     withdraw_holder();
 }
 
