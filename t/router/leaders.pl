@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Generated applications that lead by a lock have one leader through each fault, and no switchover stalls them.
-# "scripts/soak applications" is the long run.
+# "scripts/soak leaders" is the long run.
 use strict;
 use warnings;
 use FindBin;

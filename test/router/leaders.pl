@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaApplicationJudge.pm. Started by scripts/soak applications. Prints what each application with
+# The long run of t/lib/PgHaApplicationJudge.pm. Started by scripts/soak leaders. Prints what each application with
 # a finding has seen, and then exits with 1.
 use strict;
 use warnings;

@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A task of graphile-worker.
+"use strict";
+
+module.exports = async ({ number }) => {
+    await new Promise((resolve) => setTimeout(resolve, 1500));
+    console.log(`done ${number}`);
+};
