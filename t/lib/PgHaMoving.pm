@@ -233,6 +233,8 @@ sub run_over {
     $self->ctl->comes_to_say(0, qr{^healthy: primary $primary, .* 3 voters}m, 'a healthy cluster of pg_ha', 'status', '-d', $self->ctl->conninfo);
     note('write downtime: ' . $ledger->gap($began) . ' ms');
     is(scalar(grep { -e $cluster->data($_) . '/is_here' } $cluster->names), 3, 'no data was copied');
+    $cluster->poll($_, q{SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE slot_name !~ '^pg_ha_'}, '',
+        "$_ has no slot of the former manager") for $cluster->names;
     $began = $ledger->now;
     $cluster->kill_postmaster($primary);
     my $new = $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);

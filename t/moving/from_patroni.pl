@@ -2,7 +2,7 @@
 #
 # pg_ha.mode = observe beside a Patroni that rules the cluster.  After silence, a kill of the primary and a planned switchover the
 # standbys tell what pg_ha would have done, and what Patroni did.  Patroni finds nothing of pg_ha in its servers.  Then the
-# cluster moves over, as docs/migration.md says, without a copy of the data.
+# cluster moves over without a copy of the data, outside Debian's layout.  patroni_site.pl has the whole procedure.
 use strict;
 use warnings;
 use FindBin;
@@ -206,8 +206,9 @@ for my $name ($cluster->names) {
 
 # -- from Patroni to pg_ha
 
-my ($pause, $disable, $create, $join, @further) = printed('From Patroni');
-is(join(' ', @more, @further), '', 'the procedures have no further command');
+my ($pause, $disable, $create, $join) = map {s{ -c /etc/patroni/\S+}{}r}
+    grep {/^patronictl|--now patroni |^pg_hactl (?!.*--dry-run)/} printed('Migrating from Patroni');
+is("@more", '', 'the procedure has no further command');
 on('london', $pause);
 for my $name ($cluster->names) {
     find_server($name);
@@ -223,11 +224,9 @@ for my $name (grep { $_ ne $third } $cluster->names) {
     like($output, qr{keeps its data.*\b$name\b}s, "join takes $name over");
     find_server($name);
     ok(-e $cluster->data($name) . '/is_here', '... without a copy');
-    my ($drop) = $output =~ /On the primary: (SELECT .*)/ or $cluster->give_up("join names no slot:\n$output");
-    $cluster->sql($third, $drop);
 }
 is($cluster->sql($third, q{SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE slot_name NOT LIKE 'pg\_ha%'}), '',
-    'join has named each slot of Patroni');
+    'join has dropped each slot of Patroni');
 $ctl->comes_to_say(0, qr{^healthy: primary $third, .* 3 voters}m, 'a healthy cluster of pg_ha', 'status', '-d', $ctl->conninfo);
 kill 'KILL', $cluster->postmaster($third);
 $new = $cluster->wait_primary(grep { $_ ne $third } $cluster->names);

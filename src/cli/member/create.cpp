@@ -8,12 +8,14 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "driver/state_file.hpp"
+#include "former_slots.hpp"
 #include "invitation.hpp"
 #include "member_router.hpp"
 #include "net/runtime.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "own_address.hpp"
+#include "patroni.hpp"
 #include "server_options.hpp"
 #include "server_settings.hpp"
 #include "shared_config.hpp"
@@ -254,8 +256,10 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
     }
     if (const std::string standbys = server.setting("synchronous_standby_names").value_or(""); !member && !standbys.empty())
         std::cerr << "WARNING:  pg_ha replaces synchronous_standby_names ('" << standbys << "'): commits will wait for members only\n";
-    if (session && !member)
+    if (session && !member) {
         warn_of_unlogged_tables(*session);
+        warn_of_logical_slots(*session);
+    }
     if (plan.restarts && !options.dry_run) {
         session.reset(); // it is not one of the sessions that the restart ends
         if (holds_data(server))
@@ -273,8 +277,10 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         wait_until_member(server);
     else if (!session && !options.dry_run)
         session = wait_for(server);
-    if (session && !member && !running)
+    if (session && !member && !running) {
         warn_of_unlogged_tables(*session);
+        warn_of_logical_slots(*session);
+    }
     if (session && !member)
         warn_of_missing_locales(*session);
     if (member || (session && is_member(*session)))
@@ -350,6 +356,8 @@ int run_create(CreateOptions options) {
         check_can_take_over(server);
     const std::string mark = server.state_directory() + restored_site_mark;
     const bool is_restored = os::exists(mark);
+    if (!is_restored && !os::exists(server.secret_file()))
+        take_over_patroni_policy(server, options.settings);
     options.shows_status = !is_restored && !options.takes_over_backups; // it would ask for the steps that follow
     const bool waits = create_cluster(options, server);
     if (!options.keeps_config_local)

@@ -11,6 +11,7 @@
 #include "clone.hpp"
 #include "client/failure.hpp"
 #include "cli/host/host_software.hpp"
+#include "former_slots.hpp"
 #include "invitation.hpp"
 #include "member/replacement.hpp"
 #include "member_router.hpp"
@@ -22,6 +23,7 @@
 #include "os/descriptor.hpp"
 #include "own_address.hpp"
 #include "os/files.hpp"
+#include "patroni.hpp"
 #include "restored.hpp"
 #include "cli/cluster/status.hpp"
 #include "server_options.hpp"
@@ -297,6 +299,8 @@ NewServer check(Join &join) {
     }
     refusals.check([&] { compare_software(source); });
     warn_of_differences(join.server, server, role);
+    if (join.keeps_data)
+        warn_of_logical_slots(source);
     return server;
 }
 
@@ -354,8 +358,7 @@ void check_restart(Join &join, const Settings &planned) {
     join.refusals.check([&] { join.host.emplace(join.server, purpose, PlannedStart{planned}); });
 }
 
-// Returns the replication slot that a standby has used so far.
-std::string make_member(const Steps &steps, Join &join, Undo &undo) {
+FormerSlots make_member(const Steps &steps, Join &join, Undo &undo) {
     if (!join.server.debian.empty() && !join.server.exists()) {
         check_restart(join, join.options.settings);
         join.refusals.raise();
@@ -369,12 +372,12 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     if (join.has_clients && !steps.only_say())
         ask_for_restart(join.server, "is a standby", join.options.restart, join.refusals);
     join.refusals.raise();
-    std::string slot = join.keeps_data ? join.server.setting("primary_slot_name").value_or("") : "";
+    FormerSlots slots = join.keeps_data ? former_slots(join.server) : FormerSlots{};
     if (join.aside)
         set_empty_server_aside(steps, join, undo);
     if (!join.has_clients) {
         write_files_and_data(steps, join, undo);
-        return slot;
+        return slots;
     }
     const auto work = [&] {
         write_files_and_data(steps, join, undo);
@@ -382,7 +385,7 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     };
     steps.take("stop " + join.server.name() + ", a standby, which keeps its data");
     stop_server(*join.host, NoLock::no_cluster, {work, [&] { return undo.revert(); }, true, steps.only_say()});
-    return slot;
+    return slots;
 }
 
 // This server streams or is the primary by now, and votes unless the number of voters would be even.
@@ -476,6 +479,8 @@ void start_member(const LocalServer &server, const JoinOptions &options) {
     see_to_unit(steps, server);
     if (!options.dry_run)
         start_and_wait(server);
+    if (!options.dry_run && !options.unattended && patroni_owns_slots(server))
+        clear_former_slots(server, former_slots(server), true);
     set_up_router(steps, server, options);
 }
 
@@ -493,14 +498,14 @@ void add_member(const LocalServer &server, const JoinOptions &options, const std
         join.refusals.add(failure);
         join.refusals.raise();
     }
-    std::string slot;
+    FormerSlots slots;
     Undo undo;
-    undo.on_failure_of([&] { slot = make_member(steps, join, undo); });
+    undo.on_failure_of([&] { slots = make_member(steps, join, undo); });
     see_to_unit(steps, server);
     if (!options.caller_starts)
         steps.take(join.has_clients ? "wait until it has joined" : "start " + server.name(), [&] { start_and_wait(server); });
-    if (!slot.empty() && !options.dry_run)
-        std::cout << "\nThe slot \"" << slot << "\" is not needed any more, and keeps WAL. On the primary: SELECT pg_drop_replication_slot('" << slot << "')\n";
+    if (!options.dry_run && !options.caller_starts)
+        clear_former_slots(server, slots, false);
     if (!join.clients.empty() && !options.caller_starts && !options.dry_run) {
         Session here(login_to_watch(server));
         wait_for_shared_configuration(here);
@@ -602,6 +607,8 @@ int run_join(JoinOptions options) {
         undo_interrupted_set_aside(server.directory);
     if (const auto port = is_plain_standby(server) ? port_from_environment(server) : std::nullopt) // a copy brings the source's port
         options.settings.emplace("port", *port);
+    if (is_plain_standby(server) && !os::exists(server.secret_file()))
+        take_over_patroni_policy(server, options.settings);
     if (options.unattended)
         join_unattended(server, options);
     else if (done_before(server))

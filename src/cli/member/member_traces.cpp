@@ -22,6 +22,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr const char *libraries_setting = "shared_preload_libraries";
+constexpr const char *sync_setting = "synchronous_standby_names";
 
 // As in src/server/config.
 constexpr std::string_view block_begin = "# BEGIN pg_ha ";
@@ -59,6 +60,13 @@ std::set<std::string> backup_settings_in(const std::string &text) {
 std::string without_backups(const std::string &text) { return without_settings(text, backup_settings_in(text)); }
 
 std::string without_pg_ha_settings(const std::string &text) { return without_settings(text, pg_ha_settings_in(text)); }
+
+std::string with_setting_disabled(const std::string &text, const std::string &name) {
+    std::string result;
+    for (const std::string &line : lines_with_ends(text))
+        result += values_in(line)[name].empty() ? line : "#" + line;
+    return result;
+}
 
 std::string auto_conf_of(const LocalServer &server) { return server.directory + "/postgresql.auto.conf"; }
 
@@ -133,7 +141,8 @@ void check_can_edit_configuration(const LocalServer &server) {
     };
     for (const std::string &file : rules_files_of(server))
         check(file, without_member_rules(os::read_for_edit(file)));
-    check(server.config_file, with_cluster_settings_inlined(os::read_for_edit(server.config_file), ""));
+    const std::string inlined = with_cluster_settings_inlined(os::read_for_edit(server.config_file), "");
+    check(server.config_file, with_setting_disabled(inlined, sync_setting));
     if (const std::string managed = cluster_settings_of(server);
         os::exists(managed) || os::exists(managed + ".previous"))
         check_can_write(parent_of(managed), "Nothing has been changed. Make the directory writable, so that " +
@@ -203,8 +212,16 @@ void remove_member_state(const LocalServer &server) {
     ::rmdir(directory.c_str());
 }
 
+// The empty synchronous_standby_names would override what the next manager writes. But without it, a value from before
+// pg_ha would make commits wait for standbys that are gone. So it stays if an included file has one.
 void remove_pg_ha_settings(const LocalServer &server) {
-    replace_if_different(auto_conf_of(server), without_pg_ha_settings(os::read_for_edit(auto_conf_of(server))));
+    const std::string file = auto_conf_of(server);
+    const std::string kept = without_pg_ha_settings(os::read_for_edit(file));
+    replace_if_different(server.config_file,
+                         with_setting_disabled(os::read_for_edit(server.config_file), sync_setting));
+    replace_if_different(file, without_settings(kept, {sync_setting}));
+    if (server.exists() && !server.setting(sync_setting).value_or("").empty())
+        replace_if_different(file, without_settings(kept, {sync_setting}) + sync_setting + " = ''\n");
 }
 
 std::vector<std::string> kept_traces(const LocalServer &server, const std::string &state_directory,
@@ -226,6 +243,9 @@ std::vector<std::string> kept_traces(const LocalServer &server, const std::strin
             names += (names.empty() ? "" : ", ") + name;
     if (!names.empty())
         kept.push_back("these settings in postgresql.auto.conf: " + names);
+    if (names.find(sync_setting) != std::string::npos)
+        kept.emplace_back("an empty synchronous_standby_names there, which turns off synchronous replication, also "
+                          "another manager's: remove the old value from your included files, and then that line");
     if (os::exists(server.directory + "/PG_VERSION") && server.setting("archive_mode").value_or("off") != "off" &&
         server.setting("archive_command").value_or("").empty() &&
         server.setting("archive_library").value_or("").empty())
