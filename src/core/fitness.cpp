@@ -50,6 +50,7 @@ constexpr std::array rules = {
     Rule{Defect::wraparound_near, "wraparound_near", true, Candidacy::fit},
     Rule{Defect::certificate_expired, "certificate_expired", true, Candidacy::fit},
     Rule{Defect::schema_fails, "schema_fails", true, Candidacy::fit},
+    Rule{Defect::lacks_slots, "lacks_slots", true, Candidacy::fit},
     Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit},
     Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit},
     Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit},
@@ -129,8 +130,8 @@ Fitness assess(const FitnessEvidence &evidence) {
     return fitness;
 }
 
-std::uint32_t serious_defects(const Fitness &fitness) {
-    std::uint32_t minor = bit_of(Defect::missing_extension) | bit_of(Defect::missing_locale);
+DefectSet serious_defects(const Fitness &fitness) {
+    DefectSet minor = bit_of(Defect::missing_extension) | bit_of(Defect::missing_locale);
     for (const Rule &rule : rules)
         if (rule.can_serve && rule.candidacy != Candidacy::impossible && rule.defect != Defect::state_file_failed)
             minor |= bit_of(rule.defect);

@@ -46,9 +46,11 @@ enum class Defect : std::uint8_t {
     schema_fails,
     collation_differs,
     copy_running,
+    lacks_slots,
 };
 
-constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
+using DefectSet = std::uint64_t;
+constexpr DefectSet bit_of(Defect defect) { return DefectSet{1} << static_cast<unsigned>(defect); }
 
 // A defect that a probe has found.
 struct Finding {
@@ -88,7 +90,7 @@ struct Probes {
     Duration flush_time{0};
 
     // One bit for each Defect that an operator has overridden with pg_ha.ignored_checks.
-    std::uint32_t ignored = 0;
+    DefectSet ignored = 0;
 
     // The data directory hangs or is read-only. This member cannot vote, because the state marker is there.
     bool data_directory_fails = false;
@@ -151,7 +153,7 @@ inline constexpr std::size_t fitness_detail_max = 160;
 
 struct Fitness {
     // One bit for each Defect. Bits that a later release sets are kept.
-    std::uint32_t defects = 0;
+    DefectSet defects = 0;
 
     // Describes the most serious defect.
     std::string detail{};
@@ -173,7 +175,7 @@ struct Fitness {
 Fitness assess(const FitnessEvidence &evidence);
 
 // The defects that may keep a member from serving any client as the primary. A later release's defects count too.
-std::uint32_t serious_defects(const Fitness &fitness);
+DefectSet serious_defects(const Fitness &fitness);
 
 // True if the member is known to serve no new client. Any other defect may affect only some clients.
 bool is_down(const Fitness &fitness);
@@ -186,7 +188,7 @@ std::optional<Defect> defect_with_code(const std::string &code);
 
 // True for the defects that would do harm only later, such as at the next failover or start.
 constexpr bool is_of_readiness(Defect defect) {
-    return defect >= Defect::refuses_members && defect <= Defect::copy_running;
+    return defect >= Defect::refuses_members && defect <= Defect::lacks_slots;
 }
 
 // The codes of its defects, most serious first, separated by commas.

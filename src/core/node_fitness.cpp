@@ -19,8 +19,9 @@ constexpr Duration promotion_stall_timeout = seconds(3);
 constexpr unsigned stall_timeout_doublings_max = 4;
 
 // Each is part of every start or failover, or has events of its own.
-constexpr std::uint32_t defects_without_event = bit_of(Defect::not_ready) | bit_of(Defect::promotion_failed) |
-                                                bit_of(Defect::wal_damaged) | bit_of(Defect::state_file_failed);
+constexpr DefectSet defects_without_event = bit_of(Defect::not_ready) | bit_of(Defect::promotion_failed) |
+                                            bit_of(Defect::wal_damaged) | bit_of(Defect::state_file_failed) |
+                                            bit_of(Defect::lacks_slots);
 
 } // namespace
 
@@ -84,7 +85,7 @@ void Node::Impl::count_peers_probes(FitnessEvidence &evidence) const {
 
 // One event for each new defect, and one when all have been gone for a lease, so that flapping fills no log.
 void Node::Impl::report_defects() {
-    const std::uint32_t defects = health.own.defects & ~defects_without_event;
+    const DefectSet defects = health.own.defects & ~defects_without_event;
     if (defects != 0)
         health.defect_seen = now;
     if ((defects & ~health.reported) != 0) {

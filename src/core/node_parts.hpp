@@ -201,7 +201,7 @@ struct Health {
     ResignationBackoff backoff;
 
     // The defects that events have reported, and when it last had one.
-    std::uint32_t reported = 0;
+    DefectSet reported = 0;
     Instant defect_seen = long_ago;
 };
 

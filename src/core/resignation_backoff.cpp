@@ -9,7 +9,7 @@ namespace pg_ha {
 
 namespace {
 
-constexpr std::uint32_t defects_by_timeout =
+constexpr DefectSet defects_by_timeout =
     bit_of(Defect::disk_hangs) | bit_of(Defect::postmaster_hangs) | bit_of(Defect::unreachable);
 
 // Longer than the usual time between two checkpoints, or two attempts of a job.

@@ -23,7 +23,7 @@ public:
 private:
     // The defects that timeouts have found on one primary, and when they were first and last seen.
     struct Stall {
-        std::uint32_t defects = 0;
+        DefectSet defects = 0;
         Instant began = long_ago;
         Instant seen = long_ago;
     };

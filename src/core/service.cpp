@@ -25,8 +25,8 @@ bool is_better_candidate(const Fitness &rival, const Fitness &own) {
         return rival.can_be_promoted();
     if (rival.has(Defect::data_damaged) != own.has(Defect::data_damaged) && !planted(Bug::damaged_copy_preferred))
         return own.has(Defect::data_damaged);
-    const std::uint32_t theirs = serious_defects(rival);
-    const std::uint32_t ours = serious_defects(own);
+    const DefectSet theirs = serious_defects(rival);
+    const DefectSet ours = serious_defects(own);
     return theirs != ours && (theirs & ~ours) == 0;
 }
 

@@ -15,15 +15,16 @@ namespace {
 constexpr std::uint64_t clear_lead_bytes = 16 << 20;
 
 // Speed has a rule of its own, and the other two concern the cluster rather than the member that reports them.
-constexpr std::uint32_t unranked_defects =
+constexpr DefectSet unranked_defects =
     bit_of(Defect::replay_slow) | bit_of(Defect::wraparound_near) | bit_of(Defect::copy_running);
 
-constexpr std::uint32_t defects_for_clients = bit_of(Defect::certificate_expired) | bit_of(Defect::schema_fails) |
-                                              bit_of(Defect::routers_fail) | bit_of(Defect::config_differs);
+constexpr DefectSet defects_for_clients = bit_of(Defect::certificate_expired) | bit_of(Defect::schema_fails) |
+                                          bit_of(Defect::routers_fail) | bit_of(Defect::config_differs) |
+                                          bit_of(Defect::lacks_slots);
 
 // Less is better. A defect that clients would notice outweighs all that they would not.
 std::pair<int, int> weight_of_defects(const Successor &member) {
-    const std::uint32_t defects = planted(Bug::flaws_unranked) ? 0 : member.fitness.defects & ~unranked_defects;
+    const DefectSet defects = planted(Bug::flaws_unranked) ? 0 : member.fitness.defects & ~unranked_defects;
     return {std::popcount(defects & defects_for_clients), std::popcount(defects)};
 }
 

@@ -109,6 +109,10 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     if (own.schema)
         for (const SchemaResult &result : *own.schema)
             out.add_schema_results(std::uint64_t{result.key} << 32 | result.outcome);
+    out.mutable_failover_slots()->Add(own.logical_slots.for_failover.begin(), own.logical_slots.for_failover.end());
+    out.set_slots_at_risk(own.logical_slots.at_risk);
+    out.mutable_slot_copies()->Add(own.logical_slots.copies.begin(), own.logical_slots.copies.end());
+    out.set_synchronizes_slots(own.logical_slots.synchronizes);
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
@@ -155,6 +159,8 @@ bool get(const wire::Outside &in, Outside &out) {
     for (const std::uint64_t result : in.schema_results())
         if (out.schema && out.schema->size() < schema_results_max)
             out.schema->push_back({static_cast<std::uint32_t>(result >> 32), static_cast<std::uint32_t>(result)});
+    const auto keys = [](const auto &all) { return std::vector<std::uint32_t>(all.begin(), all.begin() + std::min<int>(all.size(), slot_keys_max)); };
+    out.logical_slots = {keys(in.failover_slots()), in.slots_at_risk(), keys(in.slot_copies()), in.synchronizes_slots()};
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
         out.switchover->ends_lock_holders = switchover.ends_lock_holders();

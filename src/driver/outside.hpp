@@ -62,6 +62,21 @@ struct SharedReadiness {
     bool operator==(const SharedReadiness &) const = default;
 };
 
+inline constexpr std::size_t slot_keys_max = 128;
+
+// A member's logical replication slots, by their keys (server/shared/logical_slots.hpp).
+struct SharedSlots {
+    // Primary only. `at_risk` names the slots that a failover may lose.
+    std::vector<std::uint32_t> for_failover{};
+    std::string at_risk{};
+
+    // Standby only.
+    std::vector<std::uint32_t> copies{};
+    bool synchronizes = false;
+
+    bool operator==(const SharedSlots &) const = default;
+};
+
 struct Outside {
     // All WAL before it is in the archive, by what this member's own archiver has done.  It writes, or was a primary
     // when it went down.  Timeline none: it says nothing.
@@ -91,11 +106,13 @@ struct Outside {
     // Where the recovery of this member would begin. A release before 1.5 sends none.
     Lsn checkpoint_redo = Lsn::none;
 
-    // Primary only: the standby that shall prepare for a switchover (server/session/switchover_checkpoints.hpp).
+    // Primary only: the standby that shall prepare for a switchover (server/session/switchover_preparation.hpp).
     NodeId successor = NodeId::none;
 
     // Its failed requirements, and those that have failed elsewhere and pass here. A release before 1.6 sends nothing.
     std::optional<std::vector<SchemaResult>> schema{};
+
+    SharedSlots logical_slots{};
 
     bool operator==(const Outside &) const = default;
 };

@@ -102,7 +102,7 @@ void World::check_false_verdicts(Random &chance) {
     if (needs_operator)
         for (Host *overridden : standbys) {
             trace(*overridden, "an operator overrides its verdict");
-            overridden->postgres.probed.ignored = ~std::uint32_t{0};
+            overridden->postgres.probed.ignored = ~DefectSet{0};
         }
     if (!writes_resume(failed, unfit_primary_stays + 20 * options.lease))
         violation(Outcome::stuck, "L11: false verdicts keep the cluster from writing");

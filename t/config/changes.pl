@@ -63,7 +63,7 @@ my @bad_settings = (
     [q{'block_size', '4096'}, qr/cannot be set in a configuration file/],
     [q{'port', '1'}, qr/belongs to one host/],
     [q{'synchronous_standby_names', ''}, qr/is managed by pg_ha/],
-    [q{'sync_replication_slots', 'on'}, qr/Set it on each member/],
+    [q{'pg_ha.zone', 'a'}, qr/Set it on each member/],
     [q{'pg_ha.synchronous', 'off'}, qr/ha_set\('synchronous'/],
     [q{'wal_level', 'minimal'}, qr/member "london" refuses.*requires "?wal_level/s],
     [q{'wal_level', 'minimal', 'max_wal_senders', '0'}, qr/wal_level cannot be "minimal"/],

@@ -15,11 +15,9 @@ use Time::HiRes qw(time sleep);
 our $for_members = "wal_level = logical\nsync_replication_slots = on\n";
 my $patience = 90;    # seconds
 
-# conninfo: of all servers that may be the primary.
-sub new {
-    my ($class, $cluster, $primary, $conninfo) = @_;
-    my $self = bless { cluster => $cluster, conninfo => "$conninfo dbname=postgres target_session_attrs=read-write connect_timeout=3",
-        subscriptions => 0, seen => {} }, $class;
+# The node "subscriber", on the first of the cluster's more_ports.
+sub start_server {
+    my ($cluster) = @_;
     my ($data, $port) = ("$cluster->{dir}/subscriber", $cluster->{more_ports}[0]);
     $cluster->must_run('cp', '-aT', $cluster->new_data_directory, $data);
     # It looks for a new primary at once.
@@ -28,6 +26,14 @@ sub new {
     $cluster->{nodes}{subscriber} = { name => 'subscriber', host => '127.0.0.1', port => $port, data => $data, log => "$data.log", family => [],
         command => [ "$cluster->{bindir}/postgres", '-D', $data ] };
     $cluster->start('subscriber');
+}
+
+# conninfo: of all servers that may be the primary.
+sub new {
+    my ($class, $cluster, $primary, $conninfo) = @_;
+    my $self = bless { cluster => $cluster, conninfo => "$conninfo dbname=postgres target_session_attrs=read-write connect_timeout=3",
+        subscriptions => 0, seen => {} }, $class;
+    start_server($cluster);
     $cluster->sql('subscriber', 'CREATE TABLE ledger (id bigint, port int)');    # takes a row twice
     $cluster->sql($primary, 'CREATE PUBLICATION news FOR TABLE ledger');
     $self->subscribe;

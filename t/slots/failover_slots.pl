@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaManual;
 use PgHaSafety;
+use PgHaSubscriber;
 use Test::More;
 use Time::HiRes qw(sleep time);
 
@@ -17,10 +18,10 @@ my $failovers = $ENV{PG_HA_SLOT_FAILOVERS} // 3;
 my @section = ('docs/replication-slots.md', 'Logical slots on PostgreSQL 17 and later');
 my ($subscribe) = PgHaManual::code_of(@section, qr/^CREATE SUBSCRIPTION/);
 my ($argument, $function) = PgHaManual::code_of(@section, qr/=>|\(\)/);
-my ($surviving) = map { $_->{text} =~ s/;$//r } PgHaManual::commands_of(@section);
+my $surviving = 'SELECT slot_name FROM pg_replication_slots WHERE synced AND NOT temporary AND invalidation_reason IS NULL';
 my $manually = "sync_replication_slots = off\nhot_standby_feedback = on\n";    # for the first parts only
 my $cluster = PgHaCluster->new(nodes => [qw(london paris rome outside)], limit => 360 + 60 * $failovers,
-    settings => PgHaManual::settings_of(@section) . "${manually}max_replication_slots = 10\nallow_alter_system = off\npg_ha.min_sync_standbys = 1\n");
+    settings => $PgHaSubscriber::for_members . "${manually}max_replication_slots = 10\nallow_alter_system = off\npg_ha.min_sync_standbys = 1\n");
 my @members = qw(london paris rome);
 
 sub Client::pid { return $_[0]{pid}; }
@@ -109,7 +110,7 @@ sub copy_slots {
     $cluster->write_node_settings($name, sync_replication_slots => $whether);
     $cluster->sql($name, 'SELECT pg_reload_conf()');
 }
-for my $name ((grep { $_ ne $next } @members), $next) {    # a restart with only the manual's settings
+for my $name ((grep { $_ ne $next } @members), $next) {    # a restart without hot_standby_feedback in the files
     $cluster->stop($name);
     my $file = $cluster->data($name) . '/postgresql.conf';
     PgHaCluster::write_file($file, PgHaCluster::read_file($file) =~ s/\Q$manually\E//r);

@@ -8,6 +8,7 @@
 #include "connection_option.hpp"
 #include "drill_client.hpp"
 #include "client/failure.hpp"
+#include "logical_slots.hpp"
 #include "net/addresses.hpp"
 #include "operator.hpp"
 #include "os/process.hpp"
@@ -189,6 +190,8 @@ int run_drill(const DrillOptions &options) {
         throw Failure("cannot run the drill: " + obstacle, "Nothing has been done. Run \"pg_hactl doctor\" to see how to fix it.");
     CommandLock lock("drill", cluster);
     lock.hold({});
+    if (!options.switchover.accepts_slot_loss)
+        require_slot_copies(cluster, "Nothing has been done. To give them up, add --accept-slot-loss.");
     std::cout << format_status(before, judge(before)) << std::endl;
     const std::string first = before.cluster.text(0, "primary_name");
     Conninfo writer = cluster.client_conninfo();
@@ -223,6 +226,7 @@ Action drill_command(CommandLine &line) {
     line.option("kill", "COMMAND", drill.kill, "kill the primary with this shell command instead of switching over; {host}, {port} and {name} are replaced");
     line.option("router", "ADDRESS", router, "connect the test client through this pg_ha_router: HOST[:PORT] (default port: 6432), or a connection string");
     drill.switchover.declare(line);
+    drill.switchover.refuses_slot_loss = true;
     line.parse({
         .description = "pg_hactl drill tests a failover. It switches over to another server and back while a test\n"
                        "client writes to a table of its own. It then reports the write downtime, the errors that\n"

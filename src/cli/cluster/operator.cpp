@@ -6,8 +6,10 @@
 #include "os/process.hpp"
 #include "client/session.hpp"
 #include "client/sqlstate.hpp"
+#include "cli/output/consent.hpp"
 #include "cli/output/table.hpp"
 #include "cli/output/json.hpp"
+#include "logical_slots.hpp"
 #include "net/addresses.hpp"
 #include "routed_sessions.hpp"
 #include "unlogged_tables.hpp"
@@ -19,7 +21,6 @@
 #include <cstdio>
 #include <iostream>
 #include <optional>
-#include <set>
 #include <sstream>
 #include <unistd.h>
 #include <vector>
@@ -180,17 +181,9 @@ void tell_backups(const std::string &name, Session &session, Forecast &forecast)
         forecast.text << "  base backups of " << name << " that would fail: " << count << "\n";
 }
 
-std::set<std::string> logical_slots(Session &session, const std::string &condition) {
-    const Answer answer = session.ask("SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary" + condition);
-    std::set<std::string> names;
-    for (std::size_t row = 0; row < answer.rows(); row++)
-        names.insert(answer.text(row, "slot_name"));
-    return names;
-}
-
 void tell_slots(Cluster &cluster, Session &session, const Address &successor, Forecast &forecast) {
     try {
-        const std::string lost = lost_slots(cluster, session, {successor});
+        const std::string lost = lost_slots(cluster, session, {successor}).names;
         forecast.json["lost_slots"] = split_list(lost);
         if (!lost.empty())
             forecast.text << "  logical replication slots that would be lost: " << lost << "\n";
@@ -298,19 +291,33 @@ std::optional<Connection> standby_that_relays(Cluster &cluster) {
     return found;
 }
 
-void warn_of_lost_slots(Cluster &cluster, Connection &primary, std::vector<Address> servers, const std::string &to) try {
-    std::erase_if(servers, [&](const Address &each) { return to.empty() ? each.name == primary.name : each.name != to; });
-    if (const std::string lost = lost_slots(cluster, primary.session, servers); !lost.empty())
-        std::cerr << "WARNING:  the switchover may lose these logical replication slots: " << lost << "\n";
-} catch (const Failure &failure) {
-    std::cerr << "WARNING:  could not check which logical replication slots survive: " << failure.what() << "\n";
+// An older server ignores what it does not know.
+void set_if_known(Session &session, const char *name, const char *value) {
+    session.ask("SELECT pg_catalog.set_config(name, $2, false) FROM pg_catalog.pg_settings WHERE name = $1", {name, value});
+}
+
+// The server checks the logical slots. On a terminal, its refusal becomes a question.
+bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *operation, const std::string &to, const SwitchoverOptions &options) {
+    const bool asks = !options.accepts_slot_loss && !options.refuses_slot_loss && ::isatty(STDIN_FILENO) && ::isatty(STDOUT_FILENO);
+    if (asks || options.accepts_slot_loss || options.refuses_slot_loss)
+        set_if_known(primary.session, "pg_ha.refuse_slot_loss", options.accepts_slot_loss ? "off" : "on");
+    try {
+        return ask_to_hand_over(cluster, primary, operation, to);
+    } catch (const Failure &failure) {
+        if (failure.sqlstate() != sqlstate::slots_lost)
+            throw;
+        if (!asks)
+            throw Failure(failure.what(), primary.name + " remains the primary. To give the slots up, add --accept-slot-loss.");
+        Consent{}.require(std::string(failure.what()) + "\nSwitch over anyway?");
+    }
+    set_if_known(primary.session, "pg_ha.refuse_slot_loss", "off");
+    set_if_known(primary.session, "pg_ha.slot_copy_timeout", "0");
+    return ask_to_hand_over(cluster, primary, operation, to);
 }
 
 } // namespace
 
-void set_end_lock_holders(Session &session, bool value) {
-    session.ask("SELECT pg_catalog.set_config(name, $1, false) FROM pg_catalog.pg_settings WHERE name = 'pg_ha.end_lock_holders'", {value ? "on" : "off"});
-}
+void set_end_lock_holders(Session &session, bool value) { set_if_known(session, "pg_ha.end_lock_holders", value ? "on" : "off"); }
 
 void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOptions &options, const std::string &expected_defect) {
     std::optional<Connection> asked;
@@ -328,14 +335,12 @@ void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOption
     const std::vector<Address> servers = live_servers(*asked);
     warn_of_readiness(*asked, to, expected_defect);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
-    if (!no_login && !options.accepts_slot_loss)
-        warn_of_lost_slots(cluster, *asked, servers, to);
     if (options.ends_lock_holders)
         set_end_lock_holders(asked->session, true);
     const auto begun = Clock::now();
     bool answered = false;
     try {
-        answered = ask_to_hand_over(cluster, *asked, no_login ? "request_switchover" : "switchover", to);
+        answered = hand_over_with_consent(cluster, *asked, no_login ? "request_switchover" : "switchover", to, options);
     } catch (const Failure &) {
         if (no_login && !standby_that_relays(cluster)) // the primary had only just failed
             std::rethrow_exception(no_login);
@@ -355,25 +360,6 @@ void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOption
               << "; the switchover took " << seconds << "\n";
     if (!to.empty() && after->name != to)
         throw Failure(after->name + " was elected instead of " + to, "SELECT * FROM ha_events there shows why.");
-}
-
-std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Address> &successors) {
-    const std::set<std::string> slots = logical_slots(primary, "");
-    std::set<std::string> lost;
-    for (const Address &successor : successors) {
-        std::set<std::string> copied; // by PostgreSQL, from 17 on
-        if (!slots.empty() && primary.version() >= 170000) {
-            Connection standby = cluster.connect(successor);
-            copied = logical_slots(standby.session, " AND synced AND invalidation_reason IS NULL");
-        }
-        for (const std::string &slot : slots)
-            if (!copied.contains(slot))
-                lost.insert(slot);
-    }
-    std::string names;
-    for (const std::string &slot : lost)
-        names += (names.empty() ? "" : ", ") + slot;
-    return names;
 }
 
 int run_order(const OrderOptions &options) {

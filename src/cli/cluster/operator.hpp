@@ -40,7 +40,4 @@ void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOption
 // Sets pg_ha.end_lock_holders for the session's switchover or its check. A server without the setting ends them anyway.
 void set_end_lock_holders(Session &session, bool value);
 
-// The primary's logical replication slots that end when one of these standbys takes over; empty: none.  Throws Failure.
-std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Address> &successors);
-
 } // namespace pg_ha::cli

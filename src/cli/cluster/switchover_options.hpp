@@ -10,6 +10,7 @@ namespace pg_ha::cli {
 struct SwitchoverOptions {
     bool ends_lock_holders = false;
     bool accepts_slot_loss = false;
+    bool refuses_slot_loss = false; // unless it is accepted; without either, a terminal is asked and a script is warned
 
     void declare(CommandLine &line) {
         line.flag("end-lock-holders", ends_lock_holders,

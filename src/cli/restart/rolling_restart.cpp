@@ -8,6 +8,7 @@
 
 #include "cli/cluster/command_lock.hpp"
 #include "cli/cluster/connection_option.hpp"
+#include "cli/cluster/logical_slots.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/reason_codes.hpp"
 #include "cli/cluster/rolling.hpp"
@@ -101,9 +102,8 @@ private:
     Survey wait_for_step();
     Survey wait_for_return(const Survey &before, const std::string &name);
 
-    std::string slots_lost_with(const Survey &survey);
     void print_plan(const Survey &survey);
-    bool relieve_primary(const Survey &survey);
+    bool relieve_primary();
 
     bool restart_in_place(const Address &address, bool lower_limits);
     void check_configuration(const Address &address);
@@ -212,16 +212,6 @@ Survey RollingRestart::wait_for_return(const Survey &before, const std::string &
 
 // ---- the switchover ----
 
-// Any voter may take over.
-std::string RollingRestart::slots_lost_with(const Survey &survey) {
-    std::vector<Address> successors;
-    for (const RollingServer &server : survey.servers)
-        if (!server.primary && server.voter)
-            successors.push_back(survey.postmasters.at(server.name).address);
-    Connection primary = cluster_.primary();
-    return lost_slots(cluster_, primary.session, successors);
-}
-
 void RollingRestart::print_plan(const Survey &survey) {
     for (const RollingServer &server : survey.servers) {
         const std::string changes = planned_changes(server, survey.servers);
@@ -235,19 +225,17 @@ void RollingRestart::print_plan(const Survey &survey) {
             std::cout
                 << "  a lower limit needs a restart of the primary without a switchover; writes stop until it is back"
                 << std::endl;
-        else if (const std::string lost = step ? slots_lost_with(survey) : ""; !lost.empty())
+        else if (const std::string lost = step ? slots_lost_in_failover(cluster_).names : ""; !lost.empty())
             std::cout << "  logical replication slots that would be lost with the switchover: " << lost << std::endl;
     }
 }
 
 // Returns false if the primary needs its higher limits to follow a standby. Its shutdown then causes the switchover.
-bool RollingRestart::relieve_primary(const Survey &survey) {
-    const std::string lost = options_.switchover.accepts_slot_loss ? "" : slots_lost_with(survey);
-    if (!lost.empty())
-        throw Failure("these logical replication slots would be lost with the switchover: " + lost,
-                      "To keep them, run \"pg_hactl pause\", restart the primary yourself, and run \"pg_hactl resume\" "
-                      "when it is the primary again. "
-                      "To give them up, add --accept-slot-loss.");
+bool RollingRestart::relieve_primary() {
+    if (!options_.switchover.accepts_slot_loss)
+        require_slot_copies(cluster_, "To keep them, run \"pg_hactl pause\", restart the primary yourself, and run "
+                                      "\"pg_hactl resume\" when it is the primary again. "
+                                      "To give them up, add --accept-slot-loss.");
     try {
         switch_over(cluster_, "", options_.switchover, options_.is_for_setup ? "cannot_archive" : "");
     } catch (const Failure &failure) {
@@ -441,7 +429,7 @@ int RollingRestart::run() {
         return exit_done;
     for (survey = wait_for_step(); const std::optional<Step> step = step_in(survey); survey = wait_for_step()) {
         refuse_unequal_limits(survey.servers);
-        if (step->kind == StepKind::lower_limits || !survey.server(step->name).primary || !relieve_primary(survey))
+        if (step->kind == StepKind::lower_limits || !survey.server(step->name).primary || !relieve_primary())
             take(survey, *step);
     }
     const std::string left_behind = values_left_behind(cluster_, survey, own);

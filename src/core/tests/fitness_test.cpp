@@ -25,13 +25,13 @@ TEST(Fitness, TheMostSeriousDefectComesFirstAndDecides) {
 }
 
 TEST(Fitness, EveryDefectHasACodeAndALaterReleasesIsNamedOther) {
-    for (unsigned bit = 0; bit <= static_cast<unsigned>(Defect::copy_running); bit++) {
+    for (unsigned bit = 0; bit <= static_cast<unsigned>(Defect::lacks_slots); bit++) {
         const std::string code = defect_codes({.defects = 1U << bit});
         EXPECT_NE(code, "");
         EXPECT_NE(code, "other");
         EXPECT_EQ(defect_with_code(code), static_cast<Defect>(bit));
     }
-    EXPECT_EQ(defect_codes({.defects = 1U << 31}), "other");
+    EXPECT_EQ(defect_codes({.defects = DefectSet{1} << 63}), "other");
 }
 
 TEST(Fitness, ANearlyFullDiskServesButIsNoCandidate) {

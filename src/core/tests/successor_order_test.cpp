@@ -21,6 +21,7 @@ TEST(SuccessorOrder, FitnessComesBeforePriorityAndPriorityBeforeMinorDefects) {
         {id(6), 100, verdict_with({Defect::cannot_archive})},
         {id(5), 100, verdict_with({Defect::cannot_archive, Defect::would_not_start})},
         {id(4), 100, verdict_with({Defect::certificate_expired})},
+        {id(10), 100, verdict_with({Defect::lacks_slots, Defect::cannot_archive})},
         {id(3), 300, verdict_with({Defect::collation_differs})},
         {id(2), 400, verdict_with({Defect::data_damaged})},
         {id(1), 500, verdict_with({Defect::disk_hangs})},

@@ -30,7 +30,6 @@ bool belongs_to_host(const std::string &name) {
                            "external_pid_file",
                            "recovery_min_apply_delay",
                            "pg_ha.node_name",
-                           "sync_replication_slots",
                            "pg_ha.advertise_address",
                            "pg_ha.listen_addresses",
                            "pg_ha.port",

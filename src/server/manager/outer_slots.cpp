@@ -19,6 +19,8 @@
 #include "shared/backend.hpp"
 #include "shared/compat.hpp"
 #include "core/outer_slots.hpp"
+#include "core/short_text.hpp"
+#include "shared/logical_slots.hpp"
 #include "shared/marks.hpp"
 #include "stream/failover_slots.hpp"
 #include "shared/slots.hpp"
@@ -36,6 +38,7 @@ extern "C" {
 #include <csignal>
 #include <map>
 #include <optional>
+#include <span>
 
 namespace pg_ha {
 
@@ -105,18 +108,27 @@ std::string database_name(Oid database) {
 
 // ---- on a primary ------------------------------------------------------------------------------------------------
 
-// Those of the first copy of a table come and go with it.
-bool is_of_table_copy(const std::string &name) {
-    unsigned subscription, table;
-    return sscanf(name.c_str(), "pg_%u_sync_%u_", &subscription, &table) == 2;
+// The voters that have no finished copy.  Such a copy needs several records of the running transactions, which the slot's
+// consumer has read.
+std::string successors_without(const Found &slot, const Snapshot &snapshot, bool &needs_record) {
+    std::string names;
+    for (const MemberRow &member : std::span(snapshot.members, static_cast<std::size_t>(snapshot.member_count))) {
+        const SlotCopy copy = member.self || strcmp(member.kind, "data") != 0 ? SlotCopy::finished : copy_on(member, slot.data);
+        if (copy != SlotCopy::finished && member.voter)
+            names.append(names.empty() ? "" : ", ").append(member.name);
+        needs_record = needs_record || (copy == SlotCopy::under_way && member.streaming && slot.user != 0);
+    }
+    return names;
 }
 
-void tell_slots(const std::vector<Found> &slots, const RetentionSight &sight, OuterSlotReport &report) {
+// Returns the names of the logical slots that a failover may lose.
+std::string tell_slots(const std::vector<Found> &slots, const Snapshot &snapshot, const RetentionSight &sight, OuterSlotReport &report) {
     static bool warned = false;
     OuterSlotTable table;
     memset(&table, 0, sizeof(table));
     table.known = true;
-    std::string logical;
+    std::string logical, at_risk;
+    bool needs_record = false;
     for (const Found &slot : slots) {
         const auto from = static_cast<Lsn>(slot.data.restart_lsn);
         RetentionRow row = from == Lsn::none ? RetentionRow{} : outer_row(from, sight);
@@ -124,9 +136,14 @@ void tell_slots(const std::vector<Found> &slots, const RetentionSight &sight, Ou
         if (is_logical(slot)) {
             row.state = Retention::none;
             const bool copied = is_failover_slot(slot.data) && slots_are_copied();
-            row.reason = copied ? "logical: it survives a failover to a standby that has synchronized it" : "logical: it does not survive a failover";
-            if (!copied && !is_of_table_copy(row.slot))
+            const std::string without = is_lasting_logical(slot.data) ? successors_without(slot, snapshot, needs_record) : "";
+            row.reason = !copied           ? "logical: it does not survive a failover"
+                         : without.empty() ? "logical: it survives a failover to a standby that has synchronized it"
+                                           : "logical: it does not survive a failover to " + without;
+            if (!copied && is_lasting_logical(slot.data))
                 logical += (logical.empty() ? "" : ", ") + row.slot;
+            if (!without.empty())
+                at_risk += (at_risk.empty() ? "" : ", ") + row.slot;
         } else if (table.count == ha_outer_slots_max) {
             row.state = Retention::none;
             row.reason = "no standby has it: there are more than " + std::to_string(ha_outer_slots_max) + " slots";
@@ -141,6 +158,9 @@ void tell_slots(const std::vector<Found> &slots, const RetentionSight &sight, Ou
     if (!logical.empty() && !warned)
         report.events.push_back("logical replication slots do not survive a failover: " + logical);
     warned = !logical.empty();
+    if (needs_record && strcmp(snapshot.role, "primary") == 0 && !snapshot.handing_over)
+        guarded([] { log_standby_snapshot(); });
+    return at_risk;
 }
 
 // ---- on a standby ------------------------------------------------------------------------------------------------
@@ -275,6 +295,25 @@ void follow_primary(const OuterSlotTable &primary, const std::vector<Found> &slo
     report.rows.insert(report.rows.end(), decision.rows.begin(), decision.rows.end());
 }
 
+// The lowest keys, so that all members leave out the same slots if there are too many.
+SlotKeys keys_of(const std::vector<Found> &slots, bool (*is_wanted)(const ReplicationSlotPersistentData &)) {
+    std::vector<uint32> all;
+    for (const Found &slot : slots)
+        if (is_lasting_logical(slot.data) && is_wanted(slot.data))
+            all.push_back(slot_key(slot.data));
+    SlotKeys lowest = {};
+    lowest.count = static_cast<int32>(std::ranges::partial_sort_copy(all, lowest.keys).out - lowest.keys);
+    return lowest;
+}
+
+void publish_logical(const std::vector<Found> &slots, bool standby, const std::string &at_risk) {
+    LogicalSlotTable table = {};
+    (standby ? table.copies : table.for_failover) = keys_of(slots, standby ? is_copy : is_failover_slot);
+    strlcpy(table.at_risk, shortened(at_risk, sizeof(table.at_risk) - 1).c_str(), sizeof(table.at_risk));
+    table.synchronizes = slots_are_copied();
+    shared->logical_slots.write(table);
+}
+
 void slots_dealt_with() {
     guarded([] { clear_mark(slots_mark); });
     pg_atomic_write_u32(&shared->slots_of_primary, 0);
@@ -293,9 +332,10 @@ OuterSlotReport keep_outer_slots(const Snapshot &snapshot, const RetentionSight 
     if (!standby) {
         if (of_primary)
             slots_dealt_with(); // the next start sees for itself that it was a primary
-        tell_slots(slots, sight, report);
+        publish_logical(slots, false, tell_slots(slots, snapshot, sight, report));
         return report;
     }
+    publish_logical(slots, true, "");
     if (!primary_is_heard(snapshot))
         return report;
     release_conflict_slot();

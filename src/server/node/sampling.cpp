@@ -93,6 +93,11 @@ void publish_outside(const Prober &prober) {
         for (int i = 0; i < table.count; i++)
             seen.slots->push_back({table.rows[i].name, static_cast<Lsn>(table.rows[i].lsn)});
     }
+    seen.logical_slots = outside_board().own().logical_slots; // while the table is being written
+    if (LogicalSlotTable logical; shared->logical_slots.read(&logical)) {
+        const auto keys = [](const SlotKeys &from) { return std::vector(from.keys, from.keys + from.count); };
+        seen.logical_slots = {keys(logical.for_failover), logical.at_risk, keys(logical.copies), logical.synchronizes};
+    }
     seen.switchover = outside_board().own().switchover;
     outside_board().tell(seen);
 }

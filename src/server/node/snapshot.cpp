@@ -42,6 +42,16 @@ void fill_verdict(const MemberStatus &from, MemberRow *row) {
         row->promotion_ms = milliseconds_of(from.fitness->promotion_time);
 }
 
+void fill_logical_slots(const MemberStatus &from, const SharedSlots &slots, MemberRow *row) {
+    static_assert(slot_keys_max == ha_slot_keys_max);
+    row->slot_copies.count = static_cast<int32>(std::ranges::copy(slots.copies, row->slot_copies.keys).out - row->slot_copies.keys);
+    row->synchronizes_slots = slots.synchronizes;
+    if (!from.is_primary || slots.at_risk.empty())
+        return;
+    put(row->reason, from.report.reason + (from.report.reason.empty() ? "" : "; ") + "a failover may lose these logical replication slots: " + slots.at_risk);
+    put(row->reason_codes, from.reason_codes + (from.reason_codes.empty() ? "" : ",") + "slots_at_risk");
+}
+
 void fill_member(const MemberStatus &from, MemberRow *row) {
     const LocalState &local = from.report.local;
     row->id = raw(from.member.id);
@@ -80,6 +90,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->checkpoint_redo = raw(outside.checkpoint_redo);
     row->http_port = outside.http_port;
     row->reserves_transactions = outside.reserves_transactions;
+    fill_logical_slots(from, outside.logical_slots, row);
     row->resources = outside.resources.older_by_ms(row->last_heard_ms);
 }
 
@@ -198,6 +209,8 @@ void fill_snapshot(const Status &status, Instant now, Snapshot *out) {
             put(out->node_name, member.member.name);
         if (member.is_primary && !member.report.zone.empty())
             out->commit_zones = status.two_zones ? 2 : 1;
+        if (member.is_primary)
+            put(out->slots_at_risk, outside_of(member).logical_slots.at_risk);
         if (member.self && member.fenced)
             put(out->fence_reason, status.configuration.fences.at(member.member.name));
         fill_member(member, &out->members[out->member_count++]);

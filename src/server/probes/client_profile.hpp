@@ -46,6 +46,7 @@ inline constexpr std::array client_profile_entries = {
     "ssl_cert_file",
     "ssl_ca_file",
     "ssl_crl_file",
+    "sync_replication_slots",
 };
 static_assert(client_profile_entries.size() <= std::tuple_size_v<ClientProfile>);
 

@@ -15,8 +15,8 @@ std::vector<std::string> check_names_in(const char *list) {
     return split_list(names);
 }
 
-std::uint32_t ignored_defects() {
-    std::uint32_t defects = 0;
+DefectSet ignored_defects() {
+    DefectSet defects = 0;
     for (const std::string &name : check_names_in(guc_ignored_checks))
         if (const std::optional<Defect> defect = defect_with_code(name))
             defects |= bit_of(*defect);

@@ -3,7 +3,8 @@
 // The value of pg_ha.ignored_checks. The node worker reads it too, so an override needs no readiness worker.
 #pragma once
 
-#include <cstdint>
+#include "core/fitness.hpp"
+
 #include <string>
 #include <vector>
 
@@ -15,6 +16,6 @@ inline char *guc_ignored_checks = nullptr;
 std::vector<std::string> check_names_in(const char *list);
 
 // One bit for each Defect that the setting names.
-std::uint32_t ignored_defects();
+DefectSet ignored_defects();
 
 } // namespace pg_ha

@@ -79,6 +79,8 @@ void ReadinessWatch::update(const Status &status, Instant now) {
             findings_.push_back(
                 {Defect::weak_commits, "has synchronous_commit below on, so a failover can lose commits"});
     }
+    if (is_standby)
+        compare_slots(status);
     std::erase_if(findings_, [this](const Finding &found) { return (report_.ignored & bit_of(found.defect)) != 0; });
 }
 
@@ -114,6 +116,19 @@ void ReadinessWatch::compare_with_primary(const Status &status) {
         difference_ = {report_.round, of_primary_.round};
     if (difference_->own_round != report_.round && difference_->primary_round != of_primary_.round)
         findings_.push_back({Defect::config_differs, "differs from " + primary_name_ + " in " + names});
+}
+
+void ReadinessWatch::compare_slots(const Status &status) {
+    if (const Outside said = outside_board().said_by(status.primary); said.slots) // only a primary sends those
+        failover_slots_ = said.logical_slots.for_failover;
+    const std::vector<std::uint32_t> &copies = outside_board().own().logical_slots.copies;
+    const auto is_missing = [&copies](std::uint32_t key) { return std::ranges::count(copies, key) == 0; };
+    const auto missing = std::ranges::count_if(failover_slots_, is_missing);
+    if (missing == 0 || pg_atomic_read_u64(&shared->lacks_slots_since_ns) == 0)
+        pg_atomic_write_u64(&shared->lacks_slots_since_ns, missing == 0 ? 0 : boot_now_ns());
+    if (missing > 0 && may_become_primary())
+        findings_.push_back({Defect::lacks_slots, "has no finished copy of " + std::to_string(missing) +
+                                                      " of the primary's logical replication slots"});
 }
 
 // A role, a database or a session may have its own synchronous_commit, which shows only in its commits.

@@ -23,6 +23,7 @@ public:
 private:
     void count_refusals(const Status &status);
     void compare_with_primary(const Status &status);
+    void compare_slots(const Status &status);
     bool has_weak_commits(Instant now);
 
     ReadinessReport report_{};
@@ -31,6 +32,7 @@ private:
     SharedReadiness for_peers_;
     SharedReadiness of_primary_;
     std::string primary_name_;
+    std::vector<std::uint32_t> failover_slots_; // of the last primary
 
     // The checks of this member and of the primary that first showed the current difference.
     struct Difference {

@@ -15,7 +15,7 @@
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 #include "spi.hpp"
-#include "switchover_checkpoints.hpp"
+#include "switchover_preparation.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -194,12 +194,13 @@ const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
     const char *successor = require_successor(target);
+    const bool has_slots = copy_slots_before_switchover(successor);
     const bool is_prepared = checkpoint_before_switchover(successor);
     wait_for_lock_holders();
     // Among equal standbys, the core would choose the one that happens to be ahead by now.
-    if (is_prepared && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
+    if ((is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
         target = successor;
-    require_successor(target);
+    report_lost_slots(slots_missing_on(require_successor(target)));
     return guc_drain_timeout_ms == 0 ? hand_over(target) : drain_and_hand_over(target);
 }
 
@@ -265,6 +266,7 @@ Datum ha_request_switchover(PG_FUNCTION_ARGS) {
         require_member(before, target);
     if (before->primary_name[0] == '\0')
         require_primary(before);
+    report_lost_slots(before->slots_at_risk);
     refuse_if_told(ask_node_worker(mailbox::RelayedSwitchover{target, guc_end_lock_holders}), "cannot switch over");
     PG_RETURN_DATUM(said(psprintf("%s has begun to switch over", before->primary_name)));
 }

@@ -153,6 +153,13 @@ inline bool is_failover_slot([[maybe_unused]] const ReplicationSlotPersistentDat
 #endif
 }
 
+// Writes the running transactions to the WAL, which PostgreSQL does only every 15 s.
+inline void log_standby_snapshot() {
+#if PG_VERSION_NUM >= 170000
+    OidFunctionCall0(F_PG_LOG_STANDBY_SNAPSHOT);
+#endif
+}
+
 // PostgreSQL has copied it from the primary.
 inline bool is_copy([[maybe_unused]] const ReplicationSlotPersistentData &slot) {
 #if PG_VERSION_NUM >= 170000

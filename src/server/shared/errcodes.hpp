@@ -23,5 +23,6 @@ inline constexpr int errcode_order_unfinished = MAKE_SQLSTATE('H', 'A', '0', '0'
 inline constexpr int errcode_outcome_unknown = MAKE_SQLSTATE('H', 'A', '0', '1', '0');
 inline constexpr int errcode_transaction_lost = MAKE_SQLSTATE('H', 'A', '0', '1', '1');
 inline constexpr int errcode_not_replayed = MAKE_SQLSTATE('H', 'A', '0', '1', '2');
+inline constexpr int errcode_slots_lost = MAKE_SQLSTATE('H', 'A', '0', '1', '3');
 
 } // namespace pg_ha

@@ -54,6 +54,8 @@ extern char *guc_router_key_file;           // sighup; empty: derived from the s
 extern int guc_drain_timeout_ms;            // sighup; 0: no drain
 extern int guc_reclaim_timeout_ms;          // sighup; 0: advisory locks and LISTEN do not move
 extern int guc_lock_holder_timeout_ms;      // user
+extern int guc_slot_copy_timeout_ms;        // user
+extern bool guc_refuse_slot_loss;           // user
 extern bool guc_end_lock_holders;           // user
 extern bool guc_repeat_requests;            // user
 extern bool guc_reuse_plans;                // user

@@ -21,7 +21,7 @@ struct ReadinessReport {
     std::uint32_t round;    // counts the checks; 0: there was none
 
     // One bit for each Defect: those that this check has found, and those that pg_ha.ignored_checks names.
-    std::uint32_t suspected, ignored;
+    std::uint64_t suspected, ignored;
 
     // The defects that the previous check had found too.
     int count;

@@ -34,6 +34,7 @@ inline constexpr int ha_events_max = 1000;
 inline constexpr int ha_failover_causes = 3;
 inline constexpr int ha_code_bytes = 24;
 inline constexpr int ha_outer_slots_max = 32;
+inline constexpr int ha_slot_keys_max = 128;
 inline constexpr int ha_manager_notes_max = 8;
 
 using Text = char[ha_text_bytes];
@@ -46,6 +47,11 @@ struct Upstream {
 using SyncNames = char[ha_members_max * (ha_name_bytes + 2) + 32]; // every member, quoted, after "ANY n ("
 
 // ---- status snapshot: plain data, strings always terminated -------------------------------------
+
+struct SlotKeys { // logical_slots.hpp
+    int32 count;
+    uint32 keys[ha_slot_keys_max];
+};
 
 struct MemberRow {
     uint64 id;
@@ -73,6 +79,9 @@ struct MemberRow {
     char zone[ha_name_bytes];         // empty: not said
     ResourceReport resources;         // its last report, with the age that it has in this snapshot
 
+    SlotKeys slot_copies; // Outside::logical_slots
+    bool synchronizes_slots;
+
     // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
     bool has_verdict, can_serve, can_be_promoted;
     char defects[ha_text_bytes]; // codes, separated by commas; empty: none
@@ -97,6 +106,12 @@ struct OuterSlotTable {
     bool known;
     int32 count;
     OuterSlotRow rows[ha_outer_slots_max];
+};
+
+struct LogicalSlotTable { // for SharedSlots
+    SlotKeys for_failover, copies;
+    Text at_risk;
+    bool synchronizes;
 };
 
 // What all members go by, in the units of the settings of the same names.
@@ -145,6 +160,7 @@ struct Snapshot {
     MemberRow members[ha_members_max];
     LinkRow links[ha_members_max * ha_members_max];
     OuterSlotTable outer_slots; // of the primary, while it is heard and is another server
+    Text slots_at_risk;         // the primary's logical slots that a failover may lose
 };
 
 // ---- what WAL is kept for whom ------------------------------------------------------------------
@@ -380,6 +396,7 @@ struct Shared {
     pg_atomic_uint32 won_timeline;
     // Process id of who copies failover slots from the primary; 0: nobody.  Writer: itself.  Reader: node worker.
     pg_atomic_uint32 slot_copier;
+    pg_atomic_uint64 lacks_slots_since_ns; // BOOTTIME; 0: this server has each copy.  Writer: node worker
     // Connection string for the walreceiver.  Writer: node worker, only while gate_term is 0.  Reader: walreceiver in connect.
     Versioned<Upstream> upstream;
     // Writer: walreceiver, then sets the node worker's latch.  Reader: node worker compares with what it saw.
@@ -466,6 +483,7 @@ struct Shared {
     pg_atomic_uint64 archived_lsn;
     // Outside::slots.  Writer: manager worker.  Reader: node worker.
     Versioned<OuterSlotTable> outer_slots;
+    Versioned<LogicalSlotTable> logical_slots;
     // 1: the slots here are from when the server was a primary.  Writer: postmaster before recovery, then manager worker,
     // 0 once it has dealt with them.  A mark keeps it over restarts.
     pg_atomic_uint32 slots_of_primary;

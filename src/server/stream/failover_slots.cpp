@@ -35,6 +35,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
 #include <cstring>
 #include <stdexcept>
@@ -44,6 +45,7 @@ namespace pg_ha {
 namespace {
 
 constexpr uint64 look_every_ns = UINT64CONST(1000000000); // for subscribers, and for WAL to be let go
+constexpr uint64 hurry_copier_ns = UINT64CONST(120000000000);
 constexpr long nobody_reads_ms = 200, try_again_ms = 1000;
 constexpr long behind_ms_max = 20;
 
@@ -107,6 +109,13 @@ void have_copier_started() {
         SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
 }
 
+// That worker sleeps for up to 30 s while no copy advances.  It logs each attempt at an unfinished copy, so this ends.
+void hurry_copier() {
+    const uint64 since = pg_atomic_read_u64(&shared->lacks_slots_since_ns);
+    if (const uint32 copier = pg_atomic_read_u32(&shared->slot_copier); copier != 0 && since != 0 && boot_now_ns() - since < hurry_copier_ns)
+        kill(static_cast<pid_t>(copier), SIGUSR1); // sets its latch
+}
+
 // How long to wait now, in ms: nobody tells when a standby has confirmed.
 long keep_slot() {
     static uint64 looked_at = 0;
@@ -124,8 +133,10 @@ long keep_slot() {
         wake_subscribers();
     if (look)
         let_wal_go();
-    if (look && RecoveryInProgress())
+    if (look && RecoveryInProgress()) {
         have_copier_started();
+        hurry_copier();
+    }
     if (!subscribed || RecoveryInProgress())
         return nobody_reads_ms;
     behind_ms = moved ? 1 : std::min(behind_ms + 1, behind_ms_max);

@@ -1,18 +1,23 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The request travels in the heartbeats (node/checkpoints.cpp). No object here has a destructor.
-#include "switchover_checkpoints.hpp"
+#include "switchover_preparation.hpp"
 
 #include "orders.hpp"
 #include "shared/compat.hpp"
 #include "shared/control_file.hpp"
+#include "shared/errcodes.hpp"
+#include "shared/guc.hpp"
+#include "shared/logical_slots.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "lib/stringinfo.h"
 #include "postmaster/bgwriter.h"
 #include "storage/proc.h"
+#include "storage/spin.h"
 #include "utils/timestamp.h"
 }
 
@@ -62,7 +67,56 @@ template <class IsDone> bool wait_in_preparation(const char *name, const char *w
     }
 }
 
+// Passes each slot that a switchover can lose to `visit`, which runs under a lock.
+template <class Visit> void for_each_logical_slot(Visit visit) {
+    LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+    for (int i = 0; i < max_replication_slots; i++) {
+        ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+        if (!slot->in_use)
+            continue;
+        SpinLockAcquire(&slot->mutex);
+        const ReplicationSlotPersistentData data = slot->data;
+        SpinLockRelease(&slot->mutex);
+        if (is_lasting_logical(data))
+            visit(data);
+    }
+    LWLockRelease(ReplicationSlotControlLock);
+}
+
 } // namespace
+
+bool copy_slots_before_switchover(const char *successor) {
+    bool has_slots = false;
+    const auto has_copies = [&has_slots](const MemberRow &member) {
+        bool is_under_way = false;
+        for_each_logical_slot([&](const ReplicationSlotPersistentData &slot) {
+            has_slots = true;
+            is_under_way = is_under_way || copy_on(member, slot) == SlotCopy::under_way;
+        });
+        return !is_under_way;
+    };
+    wait_in_preparation(successor, "its copies of logical replication slots", guc_slot_copy_timeout_ms, has_copies);
+    return has_slots;
+}
+
+const char *slots_missing_on(const char *successor) {
+    const MemberRow *member = member_called(look_at_snapshot(), successor);
+    StringInfoData names;
+    initStringInfo(&names);
+    for_each_logical_slot([&](const ReplicationSlotPersistentData &slot) {
+        if (member == nullptr || copy_on(*member, slot) != SlotCopy::finished)
+            appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", NameStr(slot.name));
+    });
+    return names.data;
+}
+
+void report_lost_slots(const char *names) {
+    if (names[0] != '\0')
+        ereport(guc_refuse_slot_loss ? ERROR : WARNING,
+                (errcode(errcode_slots_lost), errmsg("the switchover loses these logical replication slots: %s", names),
+                 errdetail("A successor has no finished copy. Each consumer needs a new slot, and misses changes."),
+                 errhint("Only failover slots are copied, from PostgreSQL 17 on. See docs/replication-slots.md.")));
+}
 
 bool checkpoint_before_switchover(const char *successor) {
     const MemberRow *before = successor_to_prepare(look_at_snapshot(), successor);
