@@ -166,6 +166,8 @@ PgHaCluster::append("$oslo/pg_hba.conf", "host all app 10.1.2.0/24 scram-sha-256
 PgHaCluster::write_file("$bern/is_here", '');
 $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $bern, '-l', "$bern.log", '-w', 'start');
 note_process('bern');
+ask('bern', q{SELECT pg_create_physical_replication_slot('cascade')});
+PgHaCluster::write_file("$bern/patroni.dynamic.json", '{}');    # as in a copy of a server that once had Patroni
 ($status, $invitation) = $ctl->run('invite', '-D', $oslo);
 PgHaCluster::write_file("$dir/invitation_of_oslo", $invitation);
 sub adopt { my ($host_port, $file, @more) = @_; return ('join', "$here:$host_port", options_for('bern'), '--invitation', $file, @more); }
@@ -174,9 +176,10 @@ PgHaCluster::append("$bern/pg_hba.conf", "nonsense\n");
 $ctl->says(1, qr{would not start again: pg_hba.conf}, 'join checks pg_hba.conf first', adopt($oslo_port, "$dir/invitation_of_oslo", '--dry-run'));
 PgHaCluster::write_file("$bern/pg_hba.conf", PgHaCluster::read_file("$bern/pg_hba.conf") =~ s/nonsense\n//r);
 $ctl->says(1, qr{is a standby and has to be restarted}, 'a standby is not restarted unasked', adopt($oslo_port, "$dir/invitation_of_oslo"));
-$ctl->says(0, qr{keeps its data.*bern.*pg_drop_replication_slot\('old_slot'\).*^    host all app 10\.1\.2\.0/24 scram-sha-256$}ms,
+$ctl->says(0, qr{keeps its data.*bern.*this server: [^\n]*'cascade'.*pg_drop_replication_slot\('old_slot'\).*^    host all app 10\.1\.2\.0/24 scram-sha-256$}ms,
     'join makes a member of it, and says which clients it would turn away', adopt($oslo_port, "$dir/invitation_of_oslo", '--restart'));
 note_process('bern');
+is(ask('bern', q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'cascade'}), 1, '... and keeps its own slot');
 ok(-e "$bern/is_here", '... without a copy');
 is(ask('bern', 'SELECT id FROM old'), 7, '... and it has the data');
 is(ask('bern', 'SHOW shared_preload_libraries'), 'auto_explain, pg_ha, auth_delay', "... and the other member's libraries");

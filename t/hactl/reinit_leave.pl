@@ -227,6 +227,13 @@ long_subtest 'the last server leaves' => sub {
     like(PgHaCluster::read_file("$dir/last.log"), qr{last server.*drop the extension}s, 'leave outlasts its terminal');
     $cluster->adopt($primary);
     is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'its commits wait for no standby');
+    unlike(file_of($primary, 'postgresql.auto.conf'), qr/synchronous_standby_names/, 'and the next manager may set one');
+    my $data = $cluster->data($primary);
+    PgHaCluster::write_file("$data/old.conf", "synchronous_standby_names = 'gone'\n");
+    PgHaCluster::append("$data/postgresql.conf", "include 'old.conf'\n");
+    $ctl->says(0, qr{turns off synchronous replication}, 'with a value in an included file, leave reports its override',
+        on($primary, 'leave', '--yes'));
+    is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'so commits still wait for no standby');
     is(after_leaving($primary), 'auto_explain|f', 'it is an ordinary, writable server');
     is($cluster->sql($primary, $objects), '0|0', 'without the extension and the roles');
 };

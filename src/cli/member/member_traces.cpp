@@ -141,8 +141,7 @@ void check_can_edit_configuration(const LocalServer &server) {
     };
     for (const std::string &file : rules_files_of(server))
         check(file, without_member_rules(os::read_for_edit(file)));
-    const std::string inlined = with_cluster_settings_inlined(os::read_for_edit(server.config_file), "");
-    check(server.config_file, with_setting_disabled(inlined, sync_setting));
+    check(server.config_file, with_cluster_settings_inlined(os::read_for_edit(server.config_file), ""));
     if (const std::string managed = cluster_settings_of(server);
         os::exists(managed) || os::exists(managed + ".previous"))
         check_can_write(parent_of(managed), "Nothing has been changed. Make the directory writable, so that " +
@@ -213,15 +212,16 @@ void remove_member_state(const LocalServer &server) {
 }
 
 // The empty synchronous_standby_names would override what the next manager writes. But without it, a value from before
-// pg_ha would make commits wait for standbys that are gone. So it stays if an included file has one.
+// pg_ha would make commits wait for standbys that are gone. So it stays if an included or read-only file has one.
 void remove_pg_ha_settings(const LocalServer &server) {
+    const std::string &site_file = server.config_file;
+    if (::access(site_file.c_str(), W_OK) == 0)
+        replace_if_different(site_file, with_setting_disabled(os::read_for_edit(site_file), sync_setting));
     const std::string file = auto_conf_of(server);
-    const std::string kept = without_pg_ha_settings(os::read_for_edit(file));
-    replace_if_different(server.config_file,
-                         with_setting_disabled(os::read_for_edit(server.config_file), sync_setting));
-    replace_if_different(file, without_settings(kept, {sync_setting}));
-    if (server.exists() && !server.setting(sync_setting).value_or("").empty())
-        replace_if_different(file, without_settings(kept, {sync_setting}) + sync_setting + " = ''\n");
+    const std::string kept = without_settings(without_pg_ha_settings(os::read_for_edit(file)), {sync_setting});
+    replace_if_different(file, kept);
+    if (!server.setting(sync_setting).value_or("").empty())
+        replace_if_different(file, kept + sync_setting + " = ''\n");
 }
 
 std::vector<std::string> kept_traces(const LocalServer &server, const std::string &state_directory,
@@ -245,7 +245,7 @@ std::vector<std::string> kept_traces(const LocalServer &server, const std::strin
         kept.push_back("these settings in postgresql.auto.conf: " + names);
     if (names.find(sync_setting) != std::string::npos)
         kept.emplace_back("an empty synchronous_standby_names there, which turns off synchronous replication, also "
-                          "another manager's: remove the old value from your included files, and then that line");
+                          "another manager's: remove the old value from your own files, and then that line");
     if (os::exists(server.directory + "/PG_VERSION") && server.setting("archive_mode").value_or("off") != "off" &&
         server.setting("archive_command").value_or("").empty() &&
         server.setting("archive_library").value_or("").empty())

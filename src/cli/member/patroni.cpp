@@ -22,8 +22,9 @@ std::string text_in(const Json &object, const std::string &name) {
     return value.is_null() ? "" : value.is_string() ? value.get<std::string>() : value.dump();
 }
 
+std::string dynamic_file(const LocalServer &server) { return server.directory + "/patroni.dynamic.json"; }
 Json dynamic_configuration(const LocalServer &server) {
-    return Json::parse(os::read_text(server.directory + "/patroni.dynamic.json"), nullptr, false);
+    return Json::parse(os::read_text(dynamic_file(server)), nullptr, false);
 }
 
 // The file that names this data directory, or null. Patroni's own YAML library reads it.
@@ -53,6 +54,8 @@ struct Policy {
 };
 
 void read_replication(const Json &dynamic, Policy &policy) {
+    if (!dynamic.is_object())
+        return policy.leave("synchronous mode: patroni.dynamic.json is unreadable");
     const std::string mode = text_in(dynamic, "synchronous_mode");
     if (!is_on(mode) && mode != "quorum")
         return policy.leave("asynchronous commits: they will wait for a standby, unless you run \"pg_hactl set "
@@ -125,10 +128,9 @@ Policy policy_of(const LocalServer &server, const Json &dynamic) {
 } // namespace
 
 void take_over_patroni_policy(const LocalServer &server, Settings &asked) {
-    const Json dynamic = dynamic_configuration(server);
-    if (!dynamic.is_object())
+    if (!os::exists(dynamic_file(server)))
         return;
-    Policy policy = policy_of(server, dynamic);
+    Policy policy = policy_of(server, dynamic_configuration(server));
     std::erase_if(policy.carried, [&](const auto &setting) {
         return asked.contains(setting.first) || server.setting(setting.first).has_value();
     });
@@ -143,7 +145,8 @@ void take_over_patroni_policy(const LocalServer &server, Settings &asked) {
 bool patroni_owns_slots(const LocalServer &server) {
     const Json dynamic = dynamic_configuration(server);
     const std::string uses_slots = text_in(part_of(dynamic, "postgresql"), "use_slots");
-    return dynamic.is_object() && (uses_slots.empty() || is_on(uses_slots)) && part_of(dynamic, "ignore_slots").empty();
+    return dynamic.is_object() && (uses_slots.empty() || is_on(uses_slots)) &&
+           part_of(dynamic, "ignore_slots").empty() && !local_configuration(server).is_null();
 }
 
 } // namespace pg_ha::cli

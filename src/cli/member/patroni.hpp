@@ -13,7 +13,7 @@ namespace pg_ha::cli {
 // Adds to `asked` what neither the user nor the server's files have set. Does nothing for a server without Patroni.
 void take_over_patroni_policy(const LocalServer &server, Settings &asked);
 
-// True if Patroni has dropped every slot on this server that was not its own.
+// True if Patroni has dropped every slot on this server that was not its own. False for a mere copy of such a server.
 bool patroni_owns_slots(const LocalServer &server);
 
 } // namespace pg_ha::cli

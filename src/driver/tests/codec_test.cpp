@@ -450,6 +450,11 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         tried.schema.emplace(count, SchemaResult{0xF0000001, outcome_unfinished});
         EXPECT_EQ(heard(tried).schema, std::vector(std::min(count, schema_results_max), SchemaResult{0xF0000001, outcome_unfinished}));
     }
+    Outside copying;
+    copying.logical_slots = {{1, 0xF0000001}, "feed", std::vector<std::uint32_t>(slot_keys_max, 7), true};
+    EXPECT_EQ(heard(copying).logical_slots, copying.logical_slots);
+    copying.logical_slots.copies.push_back(8);
+    EXPECT_EQ(heard(copying).logical_slots.copies.size(), slot_keys_max);
     Outside checked;
     checked.readiness = {{london}, {0, 1, 65535}, 7, true};
     EXPECT_EQ(heard(checked).readiness, checked.readiness);
