@@ -227,7 +227,7 @@ long_subtest 'the last server leaves' => sub {
     like(PgHaCluster::read_file("$dir/last.log"), qr{last server.*drop the extension}s, 'leave outlasts its terminal');
     $cluster->adopt($primary);
     is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'its commits wait for no standby');
-    unlike(file_of($primary, 'postgresql.auto.conf'), qr/synchronous_standby_names/, 'and the next manager may set one');
+    unlike(file_of($primary, 'postgresql.auto.conf'), qr/synchronous_standby_names/, 'the next manager may set one');
     my $data = $cluster->data($primary);
     PgHaCluster::write_file("$data/old.conf", "synchronous_standby_names = 'gone'\n");
     PgHaCluster::append("$data/postgresql.conf", "include 'old.conf'\n");

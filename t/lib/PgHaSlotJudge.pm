@@ -169,7 +169,12 @@ sub lost_on {
 
 sub switchover { return $_[0]->try_order('switchover', '--to', $_[2]); }
 sub drill { return $_[0]->try_order('drill'); }
-sub rolling_restart { return $_[0]->try_order(qw(restart --rolling --all)); }
+
+sub rolling_restart {
+    my ($self) = @_;
+    $self->order(qw(config set), 'max_files_per_process=' . (1000 + ++$self->{restarts}));
+    return $self->try_order(qw(restart --rolling));
+}
 
 sub sql_switchover {
     my ($self, $primary, $standby) = @_;

@@ -32,7 +32,8 @@ my ($taken, $named) = policy('{}', "${own}restapi: { listen: '0.0.0.0:8009' }\n"
 is($taken, 'pg_ha.http_port = 8009; pg_ha.tags = scope=shop', 'the port and the scope are taken over');
 like($named, qr/^asynchronous commits[^;]*$/, 'asynchronous mode is named');
 
-($taken, $named) = policy('{"synchronous_mode": "quorum", "synchronous_mode_strict": "on", "synchronous_node_count": 2}',
+($taken, $named) = policy(
+    '{"synchronous_mode": "quorum", "synchronous_mode_strict": "on", "synchronous_node_count": 2}',
     "$own  callbacks: { on_start: x }\nrestapi: { listen: 'db1:8008', certfile: c }\n"
         . "tags: { failover_priority: 3, nosync: yes, clonefrom: false, rack: 'a, b', floor: 2 }\n");
 is($taken, 'pg_ha.failover_priority = 102; pg_ha.min_sync_standbys = 1; pg_ha.tags = scope=shop, failover_priority=3,'
@@ -43,7 +44,8 @@ unlike($named, qr/clonefrom/, 'a tag that is off is not');
 ($taken) = policy('{"synchronous_mode_strict": true}', "${own}restapi: { listen: ':8008' }\n", qw(--http-port 8010));
 is($taken, 'pg_ha.tags = scope=shop', 'an option overrides the file, and strict mode needs synchronous mode');
 
-for my $case ([ "another server's", $own =~ s{\Q$data\E}{/}r ], [ 'a broken', "$own  - planted" ], [ 'an odd', '[1]' ]) {
+for my $case ([ "another server's", $own =~ s{\Q$data\E}{/}r ], [ 'a broken', "$own  - planted" ],
+    [ 'an odd', '[1]' ]) {
     ($taken, $named) = policy('{"synchronous_mode": true, "postgresql": 1}', $case->[1]);
     like("$taken$named", qr/^restapi, tags and callbacks/, "$case->[0] file is not used, and the warning says so");
 }

@@ -148,13 +148,14 @@ wait_for_obstacle();
 like(direct()->value($obstacle), qr/user "postgres"/, 'the exemption of one role does not apply to another');
 $migration->must('ROLLBACK');
 $ctl->says(0, qr/\A(?=.* daemon .*without a wait)(?=.*used an unlogged table)(?!.*It listens)/s,
-    'the dry run names the sessions that would end, with the true reasons', qw(switchover --dry-run -d), $ctl->conninfo);
+    'the dry run names the sessions that would end, with the true reasons',
+    qw(switchover --dry-run -d), $ctl->conninfo);
 $ctl->says(0, qr/\A(?!.*waits).*is the primary/s, 'neither makes a switchover wait', qw(switchover -d), $ctl->conninfo);
 safety(is($_->answer, $ended, 'a session ends with its lock')) for $keycloak, $working, $daemon;
 is($carried->query('COMMIT'), $committed, 'an exempt holder is still carried if it can be');
 is($minion->answer, $ended, 'a pinned session ends');
 like($minion->error('D'), qr/unlogged table/, 'for the state that no switchover carries');
-$ctl->says(0, qr/--end-lock-holders.*--accept-slot-loss/s, "pg_hactl @$_ has the options of a switchover", @$_, '--help')
+$ctl->says(0, qr/--end-lock-holders.*--accept-slot-loss/s, "pg_hactl @$_ has the switchover's options", @$_, '--help')
     for ['switchover'], ['drill'], ['leave'], ['restart'], ['site'], [qw(backup setup)];
 wait_for_standbys();
 

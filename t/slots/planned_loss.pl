@@ -41,7 +41,8 @@ sub on_terminal {
 unlike($ctl->says(0, qr/healthy/, 'a cluster without slots', 'status', @all), qr/may lose/, 'control: none is named');
 next_case();
 $ctl->says(1, qr/would be lost.*: $slot\n.*--accept-slot-loss/s, 'a drill refuses', 'drill', @all);
-$ctl->says(1, qr/would be lost.*: $slot/, '... before it kills', 'drill', @all, '--kill', 'touch ' . $cluster->dir . '/x');
+$ctl->says(1, qr/would be lost.*: $slot/, '... before it kills', 'drill', @all,
+    '--kill', 'touch ' . $cluster->dir . '/x');
 ok(!-e $cluster->dir . '/x', '... and has not run the command');
 like(on_terminal('n'), qr/^status 1: .*slots: $slot\s.*Switch over anyway.*not confirmed/s, 'a terminal is asked');
 for my $call ([ $primary, 'ha_switchover' ], [ standby(), 'ha_request_switchover' ]) {

@@ -18,7 +18,8 @@ my $trial = Trial->new(%option);
 $trial->inject($_) for (@{ $option{fault} }) x $option{rounds};
 my $result = $trial->count;
 for my $path (@Trial::paths) {
-    printf "%-16s %-8s %s\n", $option{name}, $path, join ', ', map {"$_ $result->{$path}{$_}"} 'accepted', @Trial::counts;
+    printf "%-16s %-8s %s\n", $option{name}, $path,
+        join ', ', map {"$_ $result->{$path}{$_}"} 'accepted', @Trial::counts;
 }
 my @findings = Trial::findings($result);
 print "$option{name}: FINDING: $_\n" for @findings;

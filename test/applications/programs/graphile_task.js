@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // A task of graphile-worker.
+/* eslint-env node */
 "use strict";
 
 module.exports = async ({ number }) => {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Adds jobs to graphile-worker.
+/* eslint-env node */
 "use strict";
 const { makeWorkerUtils } = require("graphile-worker");
 

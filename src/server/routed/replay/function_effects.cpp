@@ -12,6 +12,7 @@
 #include "session/statements.hpp"
 #include "shared/drain.hpp"
 #include "shared/guc.hpp"
+#include "shared/sessions.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -19,7 +20,6 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/proclang.h"
-#include "shared/sessions.hpp"
 #include "utils/builtins.h"
 #include "utils/varlena.h"
 }
