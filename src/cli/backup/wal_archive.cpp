@@ -82,6 +82,10 @@ Lineage local_lineage(const std::string &data_directory, std::uint32_t timeline)
     return {timeline, parse_history(os::read_for_edit(data_directory + "/pg_wal/" + history_file_name(timeline)))};
 }
 
+std::uint32_t oldest_needed_timeline(const RepositoryInfo &info) {
+    return std::ranges::min(info.backups, {}, &Backup::timeline).timeline;
+}
+
 std::string archive_path(const Repository &repository, const RepositoryInfo &info) {
     return "archive/" + repository.stanza() + "/" + info.archive_id;
 }

@@ -70,6 +70,9 @@ SegmentFiles segments_of(const Lineage &lineage, const WalArchive &archive);
 // From the history file in a member's pg_wal.
 Lineage local_lineage(const std::string &data_directory, std::uint32_t timeline);
 
+// No restore reads the history of an earlier one, and pgBackRest expires it. `info` must have a backup.
+std::uint32_t oldest_needed_timeline(const RepositoryInfo &info);
+
 std::string archive_path(const Repository &repository, const RepositoryInfo &info);
 
 std::uint64_t lsn_value(const std::string &text); // "0/3000028"; throws Failure

@@ -126,6 +126,10 @@ private:
         if (!local_.empty())
             for (const TimelineFork &fork : task_.lineage.forks)
                 names.insert(history_file_name(task_.lineage.child_of(fork)));
+        const std::string oldest = second_.info().backups.empty()
+                                       ? start_.substr(0, timeline_digits)
+                                       : history_file_name(oldest_needed_timeline(second_.info()));
+        names.erase(names.begin(), names.lower_bound(oldest));
         std::map<std::string, std::string> histories;
         for (const std::string &name : names) {
             const bool is_old = name.substr(0, timeline_digits) <= start_.substr(0, timeline_digits);

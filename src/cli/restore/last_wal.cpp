@@ -56,8 +56,8 @@ void push_wal_file(const Repository &repository, const std::string &wal, const s
 
 // Downwards, so that a restore finds all new timelines or none.
 void push_histories(const Repository &repository, const WalArchive &archive, const std::string &wal,
-                    std::uint32_t last) {
-    for (std::uint32_t timeline = last; timeline > 1; timeline--) {
+                    std::uint32_t first, std::uint32_t last) {
+    for (std::uint32_t timeline = last; timeline >= std::max(first, 2U); timeline--) {
         const auto known = archive.timelines.find(timeline);
         const std::string name = history_file_name(timeline);
         if ((known == archive.timelines.end() || !known->second.has_history) && !os::read_text(wal + name).empty())
@@ -157,7 +157,7 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
         return newest;
     }
     const std::string wal = data_directory + "/pg_wal/";
-    push_histories(repository, archive, wal, last);
+    push_histories(repository, archive, wal, oldest_needed_timeline(info), last);
     for (const WalFile &file : unarchived_segments(info, archive, wal, last))
         push_wal_file(repository, wal, file.name);
     return std::max(newest, last);
@@ -166,8 +166,10 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
 void replace_history_placeholders(const Repository &repository, const std::string &data_directory) {
     const std::string wal = data_directory + "/pg_wal/";
     const Lineage lineage = lineage_in(wal, raw(end_of_wal(data_directory).timeline));
+    const std::uint32_t first = oldest_needed_timeline(read_restorable_info(repository));
     for (const TimelineFork &fork : lineage.forks)
-        if (const std::string name = history_file_name(lineage.child_of(fork)); !os::read_text(wal + name).empty())
+        if (const std::string name = history_file_name(lineage.child_of(fork));
+            lineage.child_of(fork) >= first && !os::read_text(wal + name).empty())
             push_wal_file(repository, wal, name);
 }
 

@@ -10,9 +10,10 @@
 // until all histories are archived (archive_hold.cpp): a restore would not find it, and still report success.
 //
 // A primary may have died before it was through, even before the history of its own timeline was archived.  Its
-// successor makes up for that.  That one timeline is complete says nothing of those before it, where primaries followed
-// each other within seconds: so it goes back until several in a row are.  restore_command knows which are; where there is
-// none, it goes back to one of which WAL was archived, since histories go first.
+// successor makes up for that, back to a timeline whose first segment is archived, since histories go first, or can no
+// longer be archived, since no restore crosses that.  WAL waits for no earlier history: the archive may be new, or have
+// expired it.  restore_command knows which timelines are complete, and the search then ends after several in a row that
+// WAL had no need of.  One says nothing of those before it, where primaries followed each other within seconds.
 //
 // The archive may have a number already, of a restored copy that archives there, or of a primary that died so early
 // that nobody here knows of it.  Many an archive_command refuses a second copy, and PostgreSQL would try that for ever,
@@ -22,6 +23,7 @@
 
 #include "archive.hpp"
 #include "archive_question.hpp"
+#include "archive_status.hpp"
 #include "shared/entry.hpp"
 #include "shared/shmem.hpp"
 #include "shared/timeline_files.hpp"
@@ -63,15 +65,16 @@ struct Gap {
     State state = State::begin;
     bool can_ask = false;  // restore_command knows
     bool missing = false;  // something was, in this gap
-    int complete = 0;      // timelines in a row of which nothing was
+    int complete = 0;      // timelines in a row for which WAL has not waited
     TimestampTz since = 0; // offered or withdrawn
     bool told = false;     // that its own history is not taken
-    bool only_own = false; // no other history is missing, so WAL need not wait for the search
+    bool holds = false;    // WAL waits for this gap
 
-    std::vector<TimeLineID> owed; // the numbers of this gap that the archive lacks, highest first
+    std::vector<TimeLineID> owed; // the numbers that the archive lacks, highest first
     TimeLineID refused = 0;       // the last number that the archiver has failed on
 
     std::pair<TimeLineID, XLogRecPtr> archived; // WAL up to there, when this server began to lead
+    XLogSegNo oldest_segment = 0;               // in pg_wal, at that time
 } gap;
 
 void status_file(char (&path)[MAXPGPATH], TimeLineID timeline, const char *suffix) {
@@ -103,21 +106,34 @@ void note_archived_wal() {
             gap.archived = std::max(gap.archived, {seen.members[i].archived_timeline, seen.members[i].archived_lsn});
 }
 
-bool has_archived_wal(TimeLineID timeline, XLogRecPtr begin) { return gap.archived.first >= timeline && gap.archived.second > begin; }
+struct Fork {
+    TimeLineID parent = 0; // 0: none
+    XLogRecPtr lsn = InvalidXLogRecPtr;
+};
+
+Fork fork_of(TimeLineID timeline) {
+    List *history = readTimeLineHistory(gap.primary); // newest first
+    Fork fork;
+    for (int i = 1; i < list_length(history); i++)
+        if (const auto *child = static_cast<const TimeLineHistoryEntry *>(list_nth(history, i - 1)); child->tli == timeline)
+            fork = {static_cast<const TimeLineHistoryEntry *>(list_nth(history, i))->tli, child->begin};
+    list_free_deep(history);
+    return fork;
+}
+
+// Whether this server may yet archive the segment in which that earlier timeline begins.
+bool wal_waits_for(TimeLineID timeline) {
+    const Fork fork = fork_of(timeline);
+    const bool is_archived = gap.archived.first >= timeline && gap.archived.second > fork.lsn;
+    return fork.parent != 0 && !is_archived && segment_of(static_cast<Lsn>(fork.lsn)) >= gap.oldest_segment;
+}
 
 void begin_gap_before(TimeLineID timeline) {
-    const bool own = timeline == gap.primary;         // its history PostgreSQL archives
-    List *history = readTimeLineHistory(gap.primary); // newest first
-    gap.after = 0;
-    for (int i = 1; i < list_length(history) && gap.after == 0; i++) {
-        const auto *child = static_cast<const TimeLineHistoryEntry *>(list_nth(history, i - 1));
-        const auto *parent = static_cast<const TimeLineHistoryEntry *>(list_nth(history, i));
-        if (child->tli != timeline || (!own && !gap.can_ask && has_archived_wal(timeline, child->begin)))
-            continue;
-        gap.after = timeline;
-        gap.first = parent->tli + 1;
-    }
-    list_free_deep(history);
+    const bool own = timeline == gap.primary; // its history PostgreSQL archives
+    const TimeLineID parent = fork_of(timeline).parent;
+    gap.holds = own ? gap.holds : wal_waits_for(timeline);
+    gap.after = parent != 0 && (own || gap.holds || gap.can_ask) ? timeline : 0;
+    gap.first = parent + 1;
     gap.number = own ? timeline - 1 : timeline;
     gap.missing = false;
     gap.state = State::next;
@@ -125,19 +141,22 @@ void begin_gap_before(TimeLineID timeline) {
 
 // The usual failover skips no number, and follows a timeline of which WAL, and so each earlier history, is archived.
 bool only_own_history_is_missing() {
-    List *history = readTimeLineHistory(gap.primary); // newest first
-    const auto *parent = list_length(history) < 2 ? nullptr : static_cast<const TimeLineHistoryEntry *>(lsecond(history));
-    const bool only = !parent || (parent->tli + 1 == gap.primary && (parent->tli == 1 || has_archived_wal(parent->tli, parent->begin)));
-    list_free_deep(history);
-    return only;
+    const TimeLineID parent = fork_of(gap.primary).parent;
+    return parent == 0 || (parent + 1 == gap.primary && !wal_waits_for(parent));
 }
 
 long next_number(bool owed) {
-    if (owed && run_cpp([] { gap.owed.push_back(gap.number); }).failed)
-        return idle_ms; // out of memory: the same number again
+    gap.state = State::next;
+    const auto prepare = [] {
+        fill_placeholder(gap.number, gap.after);
+        gap.owed.push_back(gap.number);
+    };
+    if (const Failure failure = owed ? run_cpp(prepare) : Failure{}; failure.failed) {
+        ereport(LOG, (errmsg("pg_ha: the history of timeline %u cannot be archived yet: %s", gap.number, failure.text)));
+        return idle_ms;
+    }
     gap.missing = gap.missing || owed;
     gap.number--;
-    gap.state = State::next;
     return 0;
 }
 
@@ -145,7 +164,7 @@ long next_number(bool owed) {
 std::size_t offered_count() { return std::max<std::size_t>(gap.owed.size() - 1, 1); }
 
 long finish_gap() {
-    gap.complete = gap.missing ? 0 : gap.complete + 1;
+    gap.complete = gap.missing && gap.holds ? 0 : gap.complete + 1;
     if (gap.complete < complete_enough)
         begin_gap_before(gap.first - 1);
     else
@@ -156,15 +175,8 @@ long finish_gap() {
 long offer() {
     if (gap.owed.empty())
         return finish_gap();
-    hold_wal_archiving();
-    for (std::size_t i = 0; i < offered_count(); i++) {
-        const TimeLineID number = gap.owed[i];
-        if (const Failure failure = run_cpp([number] { fill_placeholder(number, gap.after); }); failure.failed) {
-            ereport(LOG, (errmsg("pg_ha: the history of timeline %u cannot be archived yet: %s", number, failure.text)));
-            gap.state = State::next;
-            return idle_ms;
-        }
-    }
+    if (gap.holds)
+        hold_wal_archiving();
     gap.state = State::offered;
     gap.since = GetCurrentTimestamp();
     for (std::size_t i = 0; i < offered_count(); i++) {
@@ -176,9 +188,14 @@ long offer() {
     return archive_poll_ms;
 }
 
+// After each offer, the archiver sleeps for 2 s at the hold. So missing numbers in a row are offered together.
+bool continues_in_next_gap() {
+    return gap.can_ask && !gap.owed.empty() && gap.owed.back() == gap.first && wal_waits_for(gap.first - 1);
+}
+
 long look_at_number() {
     if (gap.number < gap.first)
-        return offer();
+        return continues_in_next_gap() ? finish_gap() : offer();
     if (gap.can_ask) {
         if (archive_ask(gap.number))
             gap.state = State::asked;
@@ -304,16 +321,15 @@ long archive_histories() {
         gap = {};
         gap.primary = gap.after = primary;
         note_archived_wal();
-        gap.only_own = only_own_history_is_missing();
+        (void)run_cpp([] { gap.oldest_segment = first_segment_in_directory(); }); // if it fails, WAL waits for more
+        gap.holds = !only_own_history_is_missing();
     }
     if (archive_debt_is_unmarked())
         return archive_poll_ms;
-    if (std::exchange(gap.only_own, false))
+    if (gap.after == 0 || !gap.holds)
         release_wal_archiving();
-    if (gap.after == 0) {
-        release_wal_archiving();
+    if (gap.after == 0)
         return idle_ms;
-    }
     if (gap.state == State::begin && has_status(primary, ".ready"))
         return wait_for_own_history();
     switch (gap.state) {

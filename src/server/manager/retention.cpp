@@ -12,6 +12,7 @@
 #include "retention.hpp"
 
 #include "archive.hpp"
+#include "archive_status.hpp"
 #include "shared/backend.hpp"
 #include "shared/compat.hpp"
 #include "core/message.hpp"
@@ -111,23 +112,6 @@ Position end_of_wal() {
 }
 
 // PostgreSQL counts what it has removed, but only since its start.
-XLogSegNo first_segment_in_directory() {
-    XLogSegNo first = PG_UINT64_MAX;
-    guarded([&first] {
-        DIR *directory = AllocateDir(XLOGDIR);
-        while (const dirent *entry = ReadDir(directory, XLOGDIR)) {
-            TimeLineID timeline;
-            XLogSegNo segment;
-            if (!IsXLogFileName(entry->d_name))
-                continue;
-            XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
-            first = Min(first, segment);
-        }
-        FreeDir(directory);
-    });
-    return first == PG_UINT64_MAX ? 0 : first;
-}
-
 Lsn oldest_wal(Work &work) {
     if (work.oldest_found == 0)
         work.oldest_found = first_segment_in_directory();
