@@ -118,6 +118,8 @@ kill 'CONT', $rewind;
 streams('london');
 my $list = decode_json($ctl->says(0, qr{"name"}, 'diverged list', 'diverged', 'list', '--json', '-D', $cluster->data('london')));
 is(scalar @$list, 1, 'one range is kept');
+like((PgHaCluster::run_command(90, "$cluster->{bindir}/pg_hactl", qw(doctor -D), $cluster->data('london')))[1],
+    qr/diverged keeps [\d.]+ MB of diverged WAL, the oldest from 2\d{3}-/, 'doctor shows its size and age');
 my @show = ('diverged', 'show', '--state-directory', $state);
 my $range = "$list->[0]{from} to $list->[0]{to}";
 $ctl->says(0, qr{timeline 1, \Q$range\E.*records .*1 committed.*\n\d+/\d+/\d+ +\d+ +8000 +0 +0\n}s, 'diverged show counts what was lost', @show);

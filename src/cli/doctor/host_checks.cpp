@@ -113,6 +113,18 @@ void check_state(const LocalServer &server, Report &report) {
     check_certificate(server, secret, report);
 }
 
+// pg_ha never deletes it, and the next rewind needs the space.
+void note_diverged_wal(const LocalServer &server, Report &report) {
+    const std::string directory = server.state_directory() + "/diverged";
+    std::vector<std::int64_t> times; // each name ends with one
+    if (os::exists(directory))
+        for (const std::string &name : os::entries(directory))
+            times.push_back(std::strtoll(name.c_str() + name.rfind('-') + 1, nullptr, 10));
+    if (!times.empty())
+        report.note(directory + " keeps " + format_bytes(os::tree_bytes(directory)) + " of diverged WAL, the oldest from " +
+                    time_text(std::ranges::min(times)) + ". Inspect it with pg_hactl diverged, and delete what you do not need.");
+}
+
 void check_unit(const LocalServer &server, bool running, Report &report) {
     report.look("unit", "systemd starts this server at boot, and again after a crash");
     if (const std::string commands = commands_for_boot(server); !commands.empty())
@@ -159,6 +171,7 @@ void check_host(const LocalServer &server, bool running, Report &report) {
     if (const std::string wal = os::link_target(server.directory + "/pg_wal"); !wal.empty())
         check_space("the file system of the WAL", wal, report);
     report.attempt("disk", [&] { check_other_disks(server, report); });
+    report.attempt("disk", [&] { note_diverged_wal(server, report); });
     report.attempt("unit", [&] {
         if (!server.unit().empty())
             check_unit(server, running, report);
