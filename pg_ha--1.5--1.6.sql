@@ -16,3 +16,11 @@ CREATE FUNCTION ha_join(invitation text, hosts text DEFAULT NULL) RETURNS text
     AS 'MODULE_PATHNAME', 'ha_join' LANGUAGE C VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
 COMMENT ON FUNCTION ha_join(text, text) IS 'Restarts this empty server as a clone of the primary and a member of its cluster';
 REVOKE ALL ON FUNCTION ha_join(text, text) FROM PUBLIC;
+
+/* No DDL command adds an OUT parameter. The function and the view keep their OIDs and privileges. */
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_cat(proargnames, '{running_backup_seconds}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(proallargtypes, '{int8}'::pg_catalog.regtype[]::pg_catalog.oid[])
+WHERE oid OPERATOR(pg_catalog.=) 'ha_resource_status()'::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_resources AS SELECT * FROM ha_resource_status();

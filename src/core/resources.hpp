@@ -41,8 +41,9 @@ enum class Resource : std::uint8_t {
     config_drift,
     copied_segments,
     copy_failures,
+    backup_seconds,
 };
-inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::copy_failures) + 1;
+inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::backup_seconds) + 1;
 
 enum class ResourceType : std::uint8_t {
     real,
@@ -94,6 +95,7 @@ inline constexpr std::array<ResourceInfo, resource_count> resource_table = {{
     {"config_drift", ResourceType::flag, 1, "1 if the member overrides that version, or could not apply it."},
     {"second_copied_segments", ResourceType::integer, 1, "Position of the copy to the second repository, in segments."},
     {"second_copy_failures", ResourceType::integer, 1, "Copies of WAL to the second repository that failed in a row."},
+    {"running_backup_seconds", ResourceType::integer, 1, "How long the current scheduled backup has run."},
 }};
 
 // Plain data, fit for shared memory. All zero means that nothing is known.

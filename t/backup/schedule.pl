@@ -161,6 +161,8 @@ my $stalled = q{SELECT count(*) FROM ha_backup_history WHERE detail ~ 'no progre
 $cluster->poll('london', q{SELECT running, last_backup_age > '9s' FROM ha_backups}, 'backup|t',
     'a slow backup runs on');
 is($cluster->sql('london', $stalled), 0, 'beyond the timeout');
+$cluster->poll('rome', q{SELECT running_backup_seconds >= 2 FROM ha_resources WHERE name = 'london'}, 't',
+    'the standbys know for how long');
 behave('london.now', 'hang');
 has_ended(hanging('london'), 'a backup that hangs is ended');
 $cluster->poll('rome', $stalled, qr/^[1-9]/, 'which all members show');

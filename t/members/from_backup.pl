@@ -75,6 +75,7 @@ subtest 'an interrupted restore is repeated' => sub {
     like($output, qr/^removing what an interrupted.*^restoring backup $label/ms, 'the backup is restored again');
     ok(!$has_copied, 'the primary has sent no copy') or diag($output);
     like($output, qr/^testing \d+ WAL segments of the archive: 100 %$/m, 'the test of the WAL shows its progress');
+    unlike($output, qr/batch of WAL files has failed/, 'no batch of that WAL has failed');
     is(readlink "$data/pg_wal", "$dir/wal", 'the WAL is in --waldir');
     like(PgHaCluster::read_file("$data/pg_hba.conf"), qr/newer than the backup/, 'pg_hba.conf is the present one');
     unlike(PgHaCluster::read_file("$data/postgresql.auto.conf"), qr/restore_command|recovery_target/,

@@ -140,8 +140,10 @@ private:
         // In Debian's layout, a backup has no configuration file.
         call.arguments.push_back(std::string("--annotation=") + libraries_annotation + "=" +
                                  session.value("SHOW shared_preload_libraries"));
-        // The WAL reaches the second repository later than the first, and shares the link with the backup.
-        if (repository_.which() == Which::second && repository_.option("archive-timeout").empty())
+        // pgBackRest discards a finished backup if its last WAL is 60 s late. A failing archiver is not worth a longer
+        // wait, but the second repository gets its WAL without the archiver.
+        if (repository_.option("archive-timeout").empty() &&
+            (repository_.which() == Which::second || !host_.archiving_fails()))
             call.arguments.emplace_back("--archive-timeout=600");
         call.environment["TZ"] = label_zone(earlier, current_instant() / one_second);
         start_lsn_ = lsn_value(session.value("SELECT pg_catalog.pg_current_wal_lsn()"));

@@ -61,6 +61,7 @@ public:
     ArchiveView read_archive_view();
 
     bool is_still_primary();
+    bool archiving_fails();
 
     Cluster &cluster() { return cluster_; }
     Connection &local() { return local_; }
@@ -70,7 +71,6 @@ public:
 private:
     [[nodiscard]] bool is_second() const { return repository_.which() == Which::second; }
     Repository repository_for(Which which);
-    bool archiving_fails();
     void record_gap(const std::string &reason);
     std::uint64_t segment_bytes();
     std::uint64_t first_unarchived_segment(const Lineage &history);

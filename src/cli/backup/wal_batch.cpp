@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
+#include <iostream>
 #include <utility>
 
 namespace pg_ha::cli {
@@ -26,15 +27,22 @@ std::size_t batch_size_in(const std::string &directory, std::uint64_t segment_by
     return std::clamp<std::uint64_t>(bytes / segment_bytes, 1, files_max);
 }
 
-void run_batch(const Repository &repository, PgBackRestCall call, const std::string &directory) {
+// Returns pgBackRest's error, if any. The worker reports that of a single file in the spool directory instead.
+std::string run_batch(const Repository &repository, PgBackRestCall call, const std::string &directory) {
     call.command += ":async";
     call.arguments.insert(call.arguments.begin(), {"--archive-async", "--spool-path=" + directory});
     call.lock_directory = directory + "/lock";
     try {
         run_pgbackrest(repository, call);
-    } catch (const PgBackRestError &) {
-        return; // the plain command reports the error
+        return "";
+    } catch (const PgBackRestError &error) {
+        return error.what();
     }
+}
+
+void warn_of_failed_batch(const std::string &error) {
+    std::cerr << "WARNING:  a batch of WAL files has failed, so they are copied one at a time" +
+                     (error.empty() ? "" : ": " + error) + "\n";
 }
 
 void write_unflushed(const std::string &file, std::string_view bytes) {
@@ -106,13 +114,19 @@ void WalUpload::send() {
     batches_++;
 }
 
-void WalUpload::push(const std::string &directory, const std::vector<std::string> &names) const {
-    if (names.size() >= batch_files_min)
-        run_batch(repository_, {"archive-push", {"--pg1-path=" + data_directory_, directory}}, directory);
+void WalUpload::push(const std::string &directory, std::vector<std::string> names) const {
     const std::string files = directory + "/", results = files + "archive/" + repository_.stanza() + "/out/";
+    const bool is_batch = names.size() >= batch_files_min;
+    std::string error;
+    if (is_batch) {
+        std::filesystem::create_directories(results); // from version 2.59 on, the worker does not
+        error = run_batch(repository_, {"archive-push", {"--pg1-path=" + data_directory_, directory}}, directory);
+    }
+    std::erase_if(names, [&results](const std::string &name) { return os::exists(results + name + ".ok"); });
     for (const std::string &name : names)
-        if (!os::exists(results + name + ".ok"))
-            archive_file(repository_, {files + name});
+        archive_file(repository_, {files + name});
+    if (is_batch && !names.empty()) // if the repository had been the cause, the plain command would have failed
+        warn_of_failed_batch(error);
     std::filesystem::remove_all(directory);
 }
 
@@ -153,7 +167,8 @@ void WalPrefetch::fetch(const std::vector<std::string> &names) const {
         call.arguments.push_back("--process-max=" + std::to_string(options_.processes));
     call.arguments.insert(call.arguments.end(), names.begin(), names.end());
     std::filesystem::create_directories(options_.directory + "/archive/" + repository_.stanza() + "/in");
-    run_batch(repository_, call, options_.directory);
+    if (const std::string error = run_batch(repository_, call, options_.directory); !error.empty())
+        warn_of_failed_batch(error);
 }
 
 // The worker's processes may still be ending, so a file may stay until the copy's directory is removed.

@@ -49,7 +49,7 @@ public:
 private:
     [[nodiscard]] std::string batch_directory() const;
     void send();
-    void push(const std::string &directory, const std::vector<std::string> &names) const;
+    void push(const std::string &directory, std::vector<std::string> names) const;
 
     const Repository &repository_;
     std::string data_directory_, directory_;

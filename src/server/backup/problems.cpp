@@ -25,7 +25,8 @@ bool is_overdue(const Run &last, double interval, double now) {
 
 } // namespace
 
-Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since) {
+Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since,
+                       double running_seconds) {
     const char *hint = "Check the primary's log, or run \"pg_hactl backup now\" there to see the error.";
     if (const Run *failure = open_failure(runs, Job::backup))
         return {describe(*failure), hint};
@@ -36,10 +37,12 @@ Problem backup_problem(const Runs &runs, const Policy &policy, double now, doubl
         return {describe(*last), "Fix that, and run \"pg_hactl backup now\" on the primary."};
     if (policy.interval == 0)
         return {};
-    if (last == nullptr && now - watched_since > std::min(policy.interval, hour_s))
+    // A backup that began in time is not late, as long as it would be ended if it hung.
+    const double began = policy.stall_timeout > 0 ? now - std::fmax(running_seconds, 0) : now;
+    if (last == nullptr && began - watched_since > std::min(policy.interval, hour_s))
         return {"no backup has been completed yet", hint};
     const double longest = policy.window.is_whole_day() ? policy.interval : std::max(policy.interval, day_s);
-    if (last != nullptr && is_overdue(*last, longest, now))
+    if (last != nullptr && is_overdue(*last, longest, began))
         return {"the last backup is " + rough_duration(now - last->finished) + " old", hint};
     return {};
 }

@@ -12,8 +12,10 @@ struct Problem {
     std::string text{}, hint{}; // both empty: there is none
 };
 
-// `watched_since` is when this member began to use the repository.
-Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since);
+// `watched_since` is when this member began to use the repository. `running_seconds` is how long the current
+// scheduled backup has run, if there is one.
+Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since,
+                       double running_seconds = NAN);
 
 // `seconds_without_tester` is how long no standby has been able to run a test.
 Problem test_problem(const Runs &runs, const Policy &policy, double now, double seconds_without_tester);

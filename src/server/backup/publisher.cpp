@@ -48,6 +48,14 @@ double own_replay_lag_s(const pg_ha::Snapshot &cluster) {
     return 0;
 }
 
+// The backups of both repositories wait for each other, so one value serves both.
+double backup_seconds(const pg_ha::Snapshot &cluster) {
+    for (const MemberRow &member : std::span(cluster.members, static_cast<std::size_t>(cluster.member_count)))
+        if (member.is_primary)
+            return member.resources[Resource::backup_seconds];
+    return NAN;
+}
+
 } // namespace
 
 void Publisher::note_new_runs(const Runs &stored) {
@@ -73,7 +81,7 @@ void Publisher::publish(const Runs &runs, const Policy &policy, const pg_ha::Sna
         copy_text(status.checks[check].hint, problem.hint);
     };
     set_problem(restorable_lag_check, observe_primary(cluster, now));
-    set_problem(backup_age_check, backup_problem(runs, policy, replayed, watched_since_));
+    set_problem(backup_age_check, backup_problem(runs, policy, replayed, watched_since_, backup_seconds(cluster)));
     set_problem(restore_test_age_check, test_problem(runs, policy, replayed, own.seconds_without_tester));
     copy_runs(status, runs, archive_.archived_until());
     if (!own.fetch_error.empty())
@@ -82,6 +90,7 @@ void Publisher::publish(const Runs &runs, const Policy &policy, const pg_ha::Sna
     copy_text(status.running, own.running);
     status.copied_segments = own.copied_segments;
     status.copy_failures = own.copy_failures;
+    status.backup_seconds = own.backup_seconds;
     backup_state->status(which_).write(status);
     if (!RecoveryInProgress()) // every member sees the same problems, and a webhook should get each one once
         note_problems();

@@ -17,7 +17,7 @@ struct OwnState {
     std::string running;     // as in BackupStatus
     std::string fetch_error; // why it lacks the repository's configuration file; empty: it has it
     double seconds_without_tester = 0;
-    double copied_segments = NAN, copy_failures = NAN; // as in BackupStatus
+    double copied_segments = NAN, copy_failures = NAN, backup_seconds = NAN; // as in BackupStatus
 };
 
 class Publisher {

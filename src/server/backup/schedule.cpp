@@ -67,9 +67,10 @@ std::optional<Window> parse_window(std::string_view text) {
     return Window{*from, *to > *from ? *to - *from : *to + day_s - *from};
 }
 
-std::optional<Kind> backup_due(const Runs &runs, const Policy &policy, double now, double utc_offset) {
+std::optional<Kind> backup_due(const Runs &runs, const Policy &policy, double now, double utc_offset, double skipped) {
     const Run *last = newest_success(runs, Job::backup);
-    if (policy.interval == 0 || (last != nullptr && !is_time_for_backup(*last, policy, now, utc_offset)))
+    if (policy.interval == 0 || (last != nullptr && !is_time_for_backup(*last, policy, now, utc_offset) &&
+                                 !is_time_for_backup(*last, policy, now, utc_offset - skipped)))
         return std::nullopt;
     return needs_full_backup(runs, policy, now) ? Kind::full : Kind::diff;
 }

@@ -30,8 +30,10 @@ struct Policy {
     Window window{};
 };
 
-// The kind of the backup that is due, if any. `utc_offset` is that of the window's time zone.
-std::optional<Kind> backup_due(const Runs &runs, const Policy &policy, double now, double utc_offset);
+// The kind of the backup that is due, if any. `utc_offset` is that of the window's time zone. `skipped` is how
+// far its clocks have just been put forward: the window may lie in that time.
+std::optional<Kind> backup_due(const Runs &runs, const Policy &policy, double now, double utc_offset,
+                               double skipped = 0);
 
 // The time between two checks of the repository, which the primary runs if backups are scheduled.
 double check_interval(const Policy &policy);

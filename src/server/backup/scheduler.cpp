@@ -131,6 +131,8 @@ private:
             tester_seen_ = steady_clock();
         const char *running = !program_ ? "" : started_.job() == Job::backup ? "backup" : name_of(started_.kind);
         OwnState own = {running, fetch_error_, steady_clock() - tester_seen_, copier_.copied_segments()};
+        if (program_ && started_.job() == Job::backup)
+            own.backup_seconds = steady_clock() - started_at_;
         if (which_ == Which::second && !RecoveryInProgress())
             own.copy_failures = copier_.failures();
         publisher_.publish(runs_with_own_failures(), policy, *cluster, own, now);
@@ -187,7 +189,8 @@ private:
             XLogArchivingActive() && !cluster.handing_over && pg_atomic_read_u32(&shared->settled) != 0;
         if (!is_ready)
             return std::nullopt;
-        if (const std::optional<Kind> kind = backup_due(runs_, policy, now, utc_offset_at(now)); kind && !must_pause) {
+        const double offset = utc_offset_at(now), skipped = std::max(offset - utc_offset_at(now - hour_s), 0.0);
+        if (const std::optional<Kind> kind = backup_due(runs_, policy, now, offset, skipped); kind && !must_pause) {
             // A backup to the first repository always starts, because it ends another one that hangs.
             if (which_ == Which::second && must_wait(other))
                 return std::nullopt;
@@ -227,6 +230,7 @@ private:
         if (reason_to_stop(started_.job()) != nullptr)
             return;
         program_.emplace(arguments_to_run(which_, kind));
+        started_at_ = steady_clock();
         if (kind != Kind::check)
             log(std::string("starting a scheduled ") + noun_for(started_.job()));
     }
@@ -312,6 +316,7 @@ private:
 
     std::optional<Program> program_, recorder_;
     Run started_; // of program_, with the number of the newest run before it
+    double started_at_ = 0;
     std::array<Attempts, 3> attempts_;
     std::optional<double> primary_since_;
     double tester_seen_ = steady_clock();

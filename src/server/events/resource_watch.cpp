@@ -154,6 +154,8 @@ private:
         const BackupStatus second = backup_status(Which::second);
         report.set(Resource::copied_segments, second.copied_segments);
         report.set(Resource::copy_failures, second.copy_failures);
+        report.set(Resource::backup_seconds,
+                   std::fmax(backup_status(Which::first).backup_seconds, second.backup_seconds));
         report.set(Resource::pending_restart, pending_restart_);
         report.set(Resource::server_version, server_version_);
         report.set(Resource::pg_ha_version, library_version_number());

@@ -10,9 +10,10 @@ BackupStatus empty_backup_status(bool configured) {
     BackupStatus status = {};
     status.configured = configured;
     status.taken_ns = boot_now_ns();
-    for (double *value : {&status.last_backup_at, &status.last_full_backup_at, &status.last_test_at,
-                          &status.restore_seconds, &status.restorable_from, &status.restorable_to,
-                          &status.last_failure_at, &status.copied_segments, &status.copy_failures})
+    for (double *value :
+         {&status.last_backup_at, &status.last_full_backup_at, &status.last_test_at, &status.restore_seconds,
+          &status.restorable_from, &status.restorable_to, &status.last_failure_at, &status.copied_segments,
+          &status.copy_failures, &status.backup_seconds})
         *value = NAN;
     return status;
 }

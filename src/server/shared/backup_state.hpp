@@ -21,6 +21,7 @@ struct BackupStatus {
     double restorable_from, restorable_to;
     double last_failure_at;
     double copied_segments, copy_failures; // of the second repository, on the primary
+    double backup_seconds;                 // since the start of the scheduled backup that runs on this member
     char last_backup_label[ha_name_bytes];
     Text last_failure;
 

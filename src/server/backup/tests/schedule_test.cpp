@@ -102,6 +102,15 @@ TEST(BackupSchedule, the_window_is_in_local_time) {
     EXPECT_EQ(backup_due(with_backup().runs, policy, now, 5 * hour_s), std::nullopt);
 }
 
+TEST(BackupSchedule, a_window_in_the_hour_that_summer_time_skips_opens_later) {
+    const Policy policy = with_window("02:00-03:00");
+    const Runs runs = History().add(Kind::full, Outcome::ok, midnight + 2 * hour_s + 5).runs;
+    const double change = midnight + day_s + 2 * hour_s;
+    EXPECT_EQ(backup_due(runs, policy, change, hour_s), std::nullopt);
+    EXPECT_EQ(backup_due(runs, policy, change, hour_s, hour_s), Kind::diff);
+    EXPECT_EQ(backup_due(runs, with_window("04:00-05:00"), change, hour_s, hour_s), std::nullopt);
+}
+
 TEST(BackupSchedule, windows_are_parsed_strictly) {
     for (const char *text : {"", "2:00-5:30", " 22:00 - 05:00 ", "00:00-24:00"})
         EXPECT_TRUE(parse_window(text)) << text;
@@ -197,6 +206,18 @@ TEST(BackupProblems, a_missing_an_old_and_a_failed_backup_are_reported) {
     EXPECT_EQ(backup_problem(history.runs, daily, midnight + 200, 0).text, "the diff backup on db1 failed");
     history.add(Kind::diff, Outcome::ok, midnight + 200);
     EXPECT_EQ(backup_problem(history.runs, daily, midnight + 300, 0).text, "");
+}
+
+TEST(BackupProblems, a_long_backup_that_began_in_time_is_not_overdue) {
+    Policy policy = daily;
+    policy.stall_timeout = hour_s;
+    const Runs runs = with_backup().runs;
+    const double now = midnight + 54 * hour_s;
+    EXPECT_EQ(backup_problem({}, policy, now, midnight, 54 * hour_s).text, "");
+    EXPECT_EQ(backup_problem(runs, policy, now, 0, 30 * hour_s).text, "");
+    EXPECT_NE(backup_problem(runs, policy, now, 0).text, "");
+    EXPECT_NE(backup_problem(runs, policy, now, 0, hour_s).text, "") << "it has begun too late";
+    EXPECT_NE(backup_problem(runs, daily, now, 0, 30 * hour_s).text, "") << "it may hang forever";
 }
 
 TEST(BackupProblems, a_missing_an_old_and_a_failed_restore_test_are_reported) {
