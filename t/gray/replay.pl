@@ -117,7 +117,8 @@ resume_replay($hanging);
 
 $cluster->end;
 
-negative_control(without => 'verdict_ignored', finds => 'unfit_elected', rounds => 1, scenario => sub {
+# Without the verdict both standbys run for election, and the other one can win with relayed WAL.
+negative_control(without => 'verdict_ignored', finds => 'unfit_elected', scenario => sub {
     ($cluster) = @_;
     prefer($cluster, 'london', 'paris');
     stop_replay('paris');

@@ -184,7 +184,8 @@ sub remove_dumps { my ($self, $host) = @_; return $self->shell($host, 'rm -f $da
 
 sub stop_patroni {
     my ($self, @hosts) = @_;
-    my ($line) = grep { /^systemctl/ } map { $_->{text} } PgHaManual::commands_of('docs/migration.md', 'From Patroni');
+    my ($line) = grep { /^systemctl disable --now patroni/ } map { $_->{text} }
+        PgHaManual::commands_of('docs/migration.md', 'Migrating from Patroni');
     $self->shell($_, $line =~ s/\@15-/\@\$major-/r) for $self->has('patroni') ? @hosts : ();
     return;
 }
