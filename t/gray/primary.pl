@@ -28,8 +28,19 @@ gray_primary($cluster, name => 'tablespace is read-only', reason => 'write_faile
     fault => sub { $cluster->remount_disk(@_, 'space', 'ro') },
     repair => sub { $cluster->remount_disk(@_, 'space', 'rw') });
 
+# The former primary is a standby by now, and PostgreSQL exits if its replay has met the full disk.
+sub free_data_disk {
+    my ($name) = @_;
+    $cluster->free_disk($name, 'data');
+    my $written = $cluster->sql($cluster->find_primary, 'SELECT pg_current_wal_lsn()');
+    return $cluster->until_true(60, "$name has replayed the new primary's WAL", sub {
+        $cluster->start($name) if !PgHaCluster::is_running($cluster->postmaster($name));
+        return ($cluster->try_sql($name, "SELECT pg_last_wal_replay_lsn() >= '$written'"))[1] eq 't';
+    });
+}
+
 gray_primary($cluster, name => 'data disk is full', reason => 'write_failed',
-    fault => sub { $cluster->fill_disk(@_, 'data') }, repair => sub { $cluster->free_disk(@_, 'data') });
+    fault => sub { $cluster->fill_disk(@_, 'data') }, repair => \&free_data_disk);
 
 gray_primary($cluster, name => 'WAL disk hangs', reason => 'disk_hangs',
     fault => sub { $cluster->freeze_disk(@_, 'wal') }, repair => sub { $cluster->thaw_disk(@_, 'wal') });
