@@ -79,17 +79,17 @@ void before_c_function(HeapTuple row) {
     const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
     if (function->provolatile != PROVOLATILE_VOLATILE || is_support_function(function))
         return;
-    const std::string_view library = library_of(row);
+    const std::string_view library = library_of(row), name = NameStr(function->proname);
     if (library == "pg_ha") {
         // The others only report. A switchover must not wait for its own caller.
-        const std::string_view name = NameStr(function->proname);
         if (!function->proretset && !name.starts_with("ha_transaction_") && !name.ends_with("_primary") &&
             !name.ends_with("_check")) {
             keep_backend_for(library);
             before_external_effects();
         }
     } else if (!is_repeatable_library(library)) {
-        if (!is_for_trigger(function))
+        // No client may get a connection that was opened for another one, with that one's login.
+        if (!is_for_trigger(function) || name.starts_with("dblink_connect"))
             keep_backend_for(library);
         if (!routed.has_external_effects)
             wait_for_drain();
