@@ -19,6 +19,7 @@ my ($cluster, $router, $primary);
 sub wait_for_standbys {
     $primary = $cluster->wait_whole;
     $cluster->wait_standby_of($_, $primary) for grep { $_ ne $primary } $cluster->names;
+    $cluster->poll($primary, 'SELECT count(DISTINCT timeline) FROM ha_members', 1, 'all have WAL of its timeline');
     return;
 }
 
