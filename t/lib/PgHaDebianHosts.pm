@@ -198,11 +198,15 @@ sub run {
     my ($pid, $out, $err) = $self->spawn($name, $command);
     my ($pipes, $began, $has_ended) = (IO::Select->new($out, $err), time, 0);
     my %result = (out => '', text => '');
+    my ($lines, %unfinished) = ('', $out => '', $err => '');    # one pipe must not split a line of the other
     while (1) {
         my @ready = $pipes->can_read($has_ended ? 0 : 0.02);
         for my $pipe (@ready) {
             sysread $pipe, my $bytes, 65536 or $pipes->remove($pipe);
-            $result{$_} .= $bytes // '' for 'text', $pipe == $out ? 'out' : ();
+            $result{out} .= $bytes // '' if $pipe == $out;
+            $unfinished{$pipe} .= $bytes // '';
+            $lines .= substr $unfinished{$pipe}, 0, rindex($unfinished{$pipe}, "\n") + 1, '';
+            $result{text} = $lines . $unfinished{$out} . $unfinished{$err};
         }
         last if $has_ended && !@ready;
         next if $has_ended;
