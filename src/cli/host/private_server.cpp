@@ -28,6 +28,8 @@ constexpr std::size_t socket_directory_length_max = 90;
 constexpr std::string_view outside_socket_prefix = "/tmp/pg_hactl-socket.";
 constexpr useconds_t poll_microseconds = 10'000;
 constexpr int kill_polls_max = 3000;
+constexpr std::uint64_t default_min_wal_mb = 80;
+constexpr std::uint64_t default_max_wal_mb = 1024;
 constexpr std::size_t status_line = 7; // of postmaster.pid
 
 // The server's own configuration has only these, and the defaults for all else.
@@ -134,6 +136,10 @@ void PrivateServer::run_initdb(std::vector<std::string> options) const {
 bool PrivateServer::raise_limits() {
     // Prepared transactions need their slots and their locks. Replay would discard commit times without their setting.
     const ControlData control = read_control_data(installation_.directory, data_directory_);
+    // PostgreSQL refuses to start with less than two segments, and large segments exceed its defaults.
+    const std::uint64_t two_segments_mb = 2 * control.segment_bytes >> 20;
+    limits_["min_wal_size"] = std::to_string(std::max(two_segments_mb, default_min_wal_mb));
+    limits_["max_wal_size"] = std::to_string(std::max(two_segments_mb, default_max_wal_mb));
     bool has_risen = false;
     for (const auto &[name, text] : control.settings) {
         const std::uint64_t value = text == "on" ? 1 : number(text);

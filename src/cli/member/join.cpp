@@ -79,6 +79,14 @@ void take_over_limits(Settings &settings, const ReadSetting &present, Session &s
         if (std::atoll(present(name).value_or("0").c_str()) < std::atoll(theirs.c_str()))
             settings[name] = theirs;
     }
+    // The copy has the source's size of WAL segments, and does not start with less than two of them.
+    const char *if_too_small = R"(SELECT pg_catalog.current_setting($1) AS theirs
+        WHERE pg_catalog.pg_size_bytes(pg_catalog.regexp_replace($2, '^(\d+)$', '\1MB'))
+            < 2 * pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')))";
+    for (const char *name : {"min_wal_size", "max_wal_size"})
+        if (const std::optional<std::string> own = present(name))
+            if (const auto found = source.try_ask(if_too_small, {name, *own}); found && found->rows() > 0)
+                settings[name] = found->text(0, "theirs");
 }
 
 // After a failover extensions have to work here, too.

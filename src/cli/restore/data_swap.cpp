@@ -46,7 +46,8 @@ void configure_old_data(const LocalServer &server, const std::string &old) {
     Settings settings = {{"listen_addresses", ""}, {"allow_in_place_tablespaces", "on"}};
     for (const char *name : recovery_parameter_names)
         settings[name] = server.setting(name).value_or("");
-    settings["unix_socket_directories"] = server.setting("unix_socket_directories").value_or("");
+    for (const char *name : {"unix_socket_directories", "min_wal_size", "max_wal_size"})
+        settings[name] = server.setting(name).value_or("");
     os::write_file(old + "/standby.signal", "");
     os::remove_tree(old + "/" + library_guard_path);
     os::write_file(old + "/postgresql.conf", edit_settings("", settings));
