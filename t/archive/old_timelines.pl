@@ -6,13 +6,13 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
-use PgHaAge qw(on_timeline);
+use PgHaAge qw(aged);
 use PgHaArchive;
 use PgHaCluster;
 use PgHaSafety;
 use Test::More;
 
-my $cluster = PgHaCluster->new(after_init => on_timeline(300, recent => 40));
+my $cluster = PgHaCluster->new(after_init => aged(timeline => 300, recent => 40));
 my $archive = PgHaArchive->new($cluster);
 my ($dir, $files) = ($cluster->dir, $archive->dir);
 $cluster->start_all;

@@ -13,15 +13,18 @@
 # hold for it too, and an outage shortens its span only if the user runs "backup expire" meanwhile. The copy of WAL
 # reports such a gap by itself. A time outside its span is refused, or returns the rows of that time.
 #
-# Each history ends with the loss of a manifest. Unless the seed is odd, an event trigger forbids all DDL.
+# Each history ends with the loss of a manifest. Unless the seed is odd, an event trigger forbids all DDL. The seed also
+# gives the cluster's age, the size of its WAL segments, and that of the volume.
 #
 # "scripts/soak backup-model" runs many seeds. Without a seed, the history has each step of one repository once.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use if scalar @ARGV, 'PgHaMounts';
 use Digest::MD5 qw(md5);
 use JSON::PP qw(decode_json);
+use PgHaAge qw(aged draw_age);
 use PgHaOffSite;
 use PgHaSafety;
 use PgHaShortForm qw(is_short_form);
@@ -38,8 +41,16 @@ $seed //= 0;
 my $draws = 0;
 sub pick { my (@choices) = @_; return $choices[ unpack('N', md5("$seed " . $draws++)) % @choices ]; }
 
+# These draws do not change the steps of a seed.
+my $site_draws = 0;
+sub pick_for_site { my (@choices) = @_; return $choices[ unpack('N', md5("site $seed " . $site_draws++)) % @choices ]; }
+my %age = $has_second ? draw_age(\&pick_for_site, 60) : (timeline => 254, recent => 3, xids_left => 30);
+my $segment_mb = $has_second ? pick_for_site(1, 16, 64) : 1;
+PgHaMounts::use_small_volume('4g') if $has_second && pick_for_site(0, 1);
+
 my $retention = pick(0, 30, 3600);
-my $cluster = PgHaSpare->new(limit => 1800, settings => "autovacuum = off\npg_ha.backup_retention = $retention\n");
+my $cluster = PgHaSpare->new(limit => 1800, segment_mb => $segment_mb, after_init => aged(%age),
+    settings => "autovacuum = off\npg_ha.backup_retention = $retention\n");
 my $repository = $cluster->repository;
 my ($primary, $host, $next_row, $keep_full, $tested) = ('london', 'spare', 1, pick(1, 2));
 my (@rows, @marks, @restorable, @ways_back, @history);
@@ -240,8 +251,8 @@ sub take_step {
     push @marks, { time => $time, epoch => $epoch, to => [$time], rows => "@rows" };
     write_row();
     $cluster->archive_all($primary);
-    $cluster->poll($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'pg_ha_archive'
-        AND restart_lsn < pg_current_wal_lsn() - 1024 * 1024}, 0, "the predecessor's WAL is archived too");
+    $cluster->poll($primary, qq{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'pg_ha_archive'
+        AND restart_lsn < pg_current_wal_lsn() - $segment_mb * 1024 * 1024}, 0, "the predecessor's WAL is archived too");
 
     my $since = restorable_from('ha_backups');
     is_deeply([ map { $_->{time} } grep { $_->{epoch} < $since && $_->{epoch} >= time - $retention } @restorable ], [],
@@ -279,5 +290,6 @@ for my $step ('full', is_short_form() ? 'switchover' : (@script, 'manifest_damag
 }
 cmp_ok($count{plans}, '>', 0, 'the history had restorable times');
 note("seed $seed: @{[ scalar @history ]} steps, $count{plans} plans, $count{restores} of them run, "
-        . "$count{outside} times outside the span, $count{gaps} steps with a gap");
+        . "$count{outside} times outside the span, $count{gaps} steps with a gap; from timeline ${\ ($age{timeline} // 1)}, "
+        . "$segment_mb MB segments, next transaction " . $cluster->sql($primary, 'SELECT pg_current_xact_id()::xid'));
 done_testing();

@@ -13,6 +13,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use Digest::MD5 qw(md5);
+use PgHaAge qw(aged draw_age);
 use PgHaSafety;
 use PgHaSites;
 use Test::More;
@@ -25,7 +26,9 @@ my $draws = 0;
 sub pick { my (@choices) = @_; return $choices[ unpack('N', md5("$seed " . $draws++)) % @choices ]; }
 
 my ($old_bindir, $new_bindir) = ($ENV{PG_HA_OLD_BINDIR}, PgHaCluster::default_bindir());
-my $cluster = PgHaSites->new(bindir => $old_bindir // $new_bindir);
+my $age_draws = 0;    # these do not change the steps of a seed
+my %age = draw_age(sub { $_[ unpack('N', md5("age $seed " . $age_draws++)) % @_ ] }, 60);
+my $cluster = PgHaSites->new(bindir => $old_bindir // $new_bindir, after_init => aged(%age));
 my $dir = $cluster->dir;
 my ($site, $next_row, $next_name, $restores) = ('london', 1, 1, 0);
 my ($first, $second, @rows, @history);
@@ -230,5 +233,6 @@ for my $number (1 .. (@script || $length // 14)) {
     check_repository($_) for $first, $second;
     $cluster->give_up("seed $seed has a finding after: @history") if !Test::More->builder->is_passing;
 }
-note("seed $seed: @{[ scalar @history ]} steps with disasters, $restores restores");
+note("seed $seed: @{[ scalar @history ]} steps with disasters, $restores restores; from timeline "
+        . ($age{timeline} // 1));
 done_testing();

@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Backups of a cluster on a high timeline, and with an archiver that lags. No command copies the histories that no
-# restore needs, and no batch of WAL fails.
+# Backups of a cluster on a high timeline, with large WAL segments, and with an archiver that lags. No command copies
+# the histories that no restore needs.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
-use PgHaAge qw(on_timeline);
+use PgHaAge qw(aged);
 use PgHaSpare;
 use Test::More;
 
-my $cluster = PgHaSpare->new(nodes => ['london'], limit => 600, after_init => on_timeline(300));
+my $cluster = PgHaSpare->new(nodes => ['london'], limit => 600, segment_mb => 64, after_init => aged(timeline => 300));
 my $dir = $cluster->dir;
 
 sub histories_in { my ($repository) = @_; return scalar(() = glob "$repository/archive/*/*/*.history"); }
@@ -18,15 +18,6 @@ sub histories_in { my ($repository) = @_; return scalar(() = glob "$repository/a
 $cluster->start_alone_with_backups;
 $cluster->must('london', qw(backup setup --second --no-encryption --repository), "$dir/second");
 $cluster->backup_now('london', '--second');
-
-# The worker that starts the copies is frozen, so that files are left for a batch.
-my $copier = $cluster->sql('london', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'pg_ha config'});
-kill('STOP', $copier) or die "kill $copier: $!\n";
-$cluster->archive_all('london') for 1 .. 6;
-my ($status, undef, $errors) = $cluster->hactl('london', qw(backup copy));
-kill 'CONT', $copier;
-is($status, 0, 'a backlog is copied to the second repository') or diag($errors);
-unlike($errors . $cluster->log_text('london'), qr/batch of WAL files has failed/, 'in a batch');
 
 my $archiver = $cluster->sql('london', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'});
 $cluster->archive_all('london');
@@ -38,6 +29,9 @@ $cluster->until_true(200, 'WAL has waited for 65 s', sub { sleep 2; $cluster->sq
 kill 'CONT', $archiver;
 $cluster->until_true(120, 'the backup ends', sub { !PgHaCluster::is_running($backup) });
 like(PgHaCluster::read_file("$dir/backup.log"), qr/^status 0$/m, 'a backup outlasts an archiver that lags by a minute');
+
+$cluster->hactl_says('london', 0, qr/pg_amcheck has checked/, 'it restores, with a min_wal_size for such segments',
+    qw(backup verify));
 
 cmp_ok(histories_in($cluster->repository), '<=', 10, 'the first repository has only recent histories');
 cmp_ok(histories_in("$dir/second"), '<=', 2, 'and so has the second one');

@@ -108,7 +108,13 @@ sub start_over {
     remove_tree($self->repository, map { "$self->{dir}/$_" } keys %address);
     must_run(qw(install -d -o postgres -g postgres), $self->repository);
     $self->{logs} = $logs;
-    return;
+    return $self->resize_volume('50%');
+}
+
+# All hosts and the repository share one volume.
+sub resize_volume {
+    my ($self, $size) = @_;
+    return must_run('mount', '-o', "remount,size=$size", $self->{dir});
 }
 
 sub startup_warnings {

@@ -33,4 +33,12 @@ sub small_file_system {
     system('mount', '-t', 'tmpfs', '-o', "size=$size,mode=0700,uid=$uid,gid=$gid", 'pg_ha', $path) == 0 or die "mount $path\n";
 }
 
+# The clusters that the test makes from now on share a file system of this size, if it can mount one.
+sub use_small_volume {
+    my ($size) = @_;
+    return if !possible();
+    $ENV{PG_HA_TMP} .= '/volume';
+    return small_file_system($ENV{PG_HA_TMP}, $size);
+}
+
 1;

@@ -37,6 +37,7 @@ sub set_link {
 sub start_site {
     my ($self, $name) = @_;
     $self->initdb($self->data($name));
+    $self->{given}{after_init}->($self) if $self->{given}{after_init};
     $self->create_member($name);
     $self->sql($name, 'CREATE TABLE ledger (id bigint)');
     $self->sql($name, q{SELECT ha_config_set('pg_ha.backup_retention', '0', 'pg_ha.backup_second_retention', '365d',

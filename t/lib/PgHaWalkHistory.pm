@@ -6,6 +6,7 @@ package PgHaWalkHistory;
 
 use strict;
 use warnings;
+use PgHaAge qw(age_script);
 use PgHaCluster;
 use PgHaDebianHosts;
 use PgHaManual;
@@ -54,9 +55,24 @@ systemctl stop $unit; install -d -o postgres /var/lib/disk; mv $data/pg_wal /var
 as_postgres ln -s /var/lib/disk/wal $data/pg_wal; systemctl start $unit
 END
 
-# files: the configuration of db1 and its standby. sql: runs on db1 after the standby was cloned. last: runs on both.
+sub aging {
+    my (%age) = @_;
+    return <<"END";
+systemctl stop \$unit
+as_postgres env bin=/usr/lib/postgresql/\$major/bin data=\$data sh -e <<'SCRIPT'
+${\ age_script(%age)}
+SCRIPT
+END
+}
+
+# first: runs on db1 before all else. files: the configuration of db1 and its standby. sql: runs on db1 after the
+# standby was cloned. last: runs on both.
 # provide: by the word that "join" has to print, what each host needs. Both have it, unless the trait is db1's alone.
 my %traits = (
+    'age' => { first => aging(timeline => 300, recent => 3, xids_left => 400) },
+    'large-segments' => { first => aging(segment_mb => 16),
+        files => 'setting min_wal_size 80MB; setting max_wal_size 1GB' },
+    'small-volume' => {},
     'audit' => { sql => q{sql "CREATE TABLE audit (tag text); CREATE FUNCTION audit() RETURNS event_trigger
         LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (tg_tag); END';
         CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()"} },
@@ -147,12 +163,13 @@ sub view_of {
 # The host db1 must be new.
 sub build {
     my ($self) = @_;
+    $self->{site}->hosts->resize_volume('4g') if $self->has('small-volume');
     my @hosts = ('db1', $self->has('standby') ? $self->{site}->build('db2') : ());
     $self->shell($_, q{setting listen_addresses '*'},
         (map { ($_->{files}, $_->{is_of_first} ? () : values %{ $_->{provide} // {} }) } $self->traits),
         q{rule 'host all app,intern 10.78.0.0/24 scram-sha-256'}) for @hosts;
     my $roles = join '', map { "CREATE ROLE $_ LOGIN PASSWORD 'secret';" } qw(app intern analyst robot job);
-    $self->shell('db1', 'systemctl restart $unit',
+    $self->shell('db1', (map { $_->{first} } reverse $self->traits), 'systemctl restart $unit',
         qq{sql "$roles CREATE ROLE copier LOGIN REPLICATION; CREATE TABLE orders AS SELECT 1 AS id"});
     $self->shell('db2', $make_standby) if @hosts > 1;
     $self->shell('db1', map { $_->{sql} } $self->traits);

@@ -18,7 +18,7 @@ if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
 
 # By seed, the length and the steps to leave out.
 my @plain = qw(site pair protocol reboot);
-my %walks = (61 => [ 3, @plain ], 321 => [ 6, @plain ], 4748 => [2]);
+my %walks = (61 => [ 3, @plain ], 321 => [ 6, @plain ], 3062 => [2]);
 
 my $hosts = PgHaDebianHosts->new(limit => 1800);
 

@@ -15,6 +15,7 @@ use if scalar(grep { $_ eq '--power' } @ARGV), 'PgHaMounts';
 use ChaosRouters;
 use Getopt::Long;
 use List::Util qw(sum0);
+use PgHaAge qw(aged draw_age);
 use PgHaCluster;
 use PgHaFaults;
 use PgHaHttp;
@@ -91,6 +92,7 @@ for my $phase ($router_count ? @phases : ()) {    # drawn last, so that the seed
     my $kill = { at => rand $phase->{length}, kind => 'kill_router', which => rand, numbers => [ rand, rand ] };
     $phase->{events} = [ sort { $a->{at} <=> $b->{at} } @{ $phase->{events} }, $kill ];
 }
+my %age = draw_age(sub { $_[ rand @_ ] }, 6000 * $minutes);
 
 # ---- the run ---------------------------------------------------------------------------------------------------
 
@@ -283,7 +285,7 @@ sub make_cluster {
     # PostgreSQL copies logical slots from 17 on.  Without synchronous commits a subscriber may have what is lost.
     my $subscribes = PgHaCluster::major() >= 17 && $synchronous eq 'on' && !$last_release;
     $cluster = $class->new(nodes => [ @names, $guest ], http => $learned, more_ports => 1, segment_mb => 16, limit => 60 * $minutes + 1200,
-        bindir => $ENV{PG_HA_BINDIR}, image_size => '4G',
+        bindir => $ENV{PG_HA_BINDIR}, image_size => '4G', after_init => aged(%age),
         files => [ 'slow_link', $witness ? 'pg_ha_witness' : () ], preload => "$libraries/broken_host.so:$libraries/slow_flush.so",
         settings => "pg_ha.lease_duration = '$lease_setting'\npg_ha.fence_wait = '300ms'\npg_ha.synchronous = $synchronous\n"
             . "max_wal_senders = 20\nlogging_collector = off\nmax_prepared_transactions = 20\n"
@@ -499,7 +501,8 @@ sub result {
 }
 
 printf "seed %d, %d servers%s, synchronous %s, lease %s, %s\n", $seed, $servers, $witness ? ' and a witness' : '', $synchronous, $lease_setting,
-    ($power ? 'with power cuts' : $network ? 'with broken links' : 'without broken links: these need root') . ($last_release ? ', two versions' : '');
+    ($power ? 'with power cuts' : $network ? 'with broken links' : 'without broken links: these need root') . ($last_release ? ', two versions' : '')
+    . (%age ? ", from timeline $age{timeline}, $age{xids_left} transactions before a wraparound" : '');
 eval { make_cluster(); all_phases(); 1 } or finding('gave up: ' . ($@ =~ s/\n/; /gr));
 count_lost_rows() if $no_fsync && $ledger;
 if ($faults) {

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Three members with backups and earlier failovers are upgraded under clients of the router, which wait longer than its
+# An old cluster of three members with backups is upgraded under clients of the router, which wait longer than its
 # --wait-timeout. A first attempt fails at the last moment, and rolls back. Afterwards a failover with a rewind works,
 # and so do the backups of both versions.
 use strict;
@@ -8,12 +8,13 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib";
 use JSON::PP qw(decode_json);
+use PgHaAge qw(aged);
 use PgHaRoutedClients;
 use PgHaUpgrade;
 use PgHaWire qw(parse run_prepared simple sync);
 use Test::More;
 
-my $cluster = PgHaUpgrade->new;
+my $cluster = PgHaUpgrade->new(after_init => aged(timeline => 45, xids_left => 300));
 my $dir = $cluster->dir;
 $cluster->start_with_backups;
 $cluster->move_wal_out('rome');
