@@ -263,7 +263,7 @@ private:
             const auto wanted = [this](std::uint64_t number) {
                 return number <= plan_.last_segment ? name_of(number) : "";
             };
-            if (!prefetch_.take(segment->number, path, wanted) && !fetch(name, path)) {
+            if (!prefetch_.take(segment->number, path, wanted, [&] { return fetch(name, path); })) {
                 if (segment->number <= plan_.last_segment)
                     problem_ = Failure("WAL file " + name + " is missing from the archive");
                 return false;

@@ -136,7 +136,8 @@ WalPrefetch::WalPrefetch(const Repository &repository, Options options)
 }
 
 bool WalPrefetch::take(std::uint64_t segment, const std::string &path,
-                       const std::function<std::string(std::uint64_t)> &name_of) {
+                       const std::function<std::string(std::uint64_t)> &name_of,
+                       const std::function<bool()> &fetch_alone) {
     const std::size_t size = batch_size_in(options_.data_directory, options_.segment_bytes);
     next_ = std::max(next_, segment);
     if (!work_.is_running() && next_ <= segment + size) {
@@ -145,30 +146,38 @@ bool WalPrefetch::take(std::uint64_t segment, const std::string &path,
             names.push_back(name_of(next_ + names.size()));
         if (names.size() >= batch_files_min) {
             next_ += names.size();
-            wanted_ = {names.begin(), names.end()};
+            wanted_.insert(names.begin(), names.end());
             work_.start([this, names] { fetch(names); });
         }
     }
     // The worker gives a file its name when it is complete.
     const std::string name = name_of(segment);
     const std::string file = options_.directory + "/archive/" + repository_.stanza() + "/in/" + name;
-    if (wanted_.erase(name) > 0)
+    const bool was_in_batch = wanted_.erase(name) > 0;
+    if (was_in_batch)
         (void)poll_until(no_timeout, [&] { return os::exists(file) || !work_.is_running(); });
-    if (name.empty() || !os::exists(file))
+    if (!name.empty() && os::exists(file)) {
+        if (::rename(file.c_str(), path.c_str()) != 0) // pg_wal may be on another file system
+            os::copy_file(file, path);
+        std::filesystem::remove(file);
+        return true;
+    }
+    if (!fetch_alone())
         return false;
-    const bool is_moved = ::rename(file.c_str(), path.c_str()) == 0; // pg_wal may be on another file system
-    std::filesystem::remove(file);
-    return is_moved;
+    if (was_in_batch && !has_warned_) {
+        has_warned_ = true;
+        warn_of_failed_batch(error_);
+    }
+    return true;
 }
 
-void WalPrefetch::fetch(const std::vector<std::string> &names) const {
+void WalPrefetch::fetch(const std::vector<std::string> &names) {
     PgBackRestCall call = {"archive-get", {"--pg1-path=" + options_.data_directory}};
     if (repository_.option("process-max").empty())
         call.arguments.push_back("--process-max=" + std::to_string(options_.processes));
     call.arguments.insert(call.arguments.end(), names.begin(), names.end());
     std::filesystem::create_directories(options_.directory + "/archive/" + repository_.stanza() + "/in");
-    if (const std::string error = run_batch(repository_, call, options_.directory); !error.empty())
-        warn_of_failed_batch(error);
+    error_ = run_batch(repository_, call, options_.directory);
 }
 
 // The worker's processes may still be ending, so a file may stay until the copy's directory is removed.

@@ -72,18 +72,22 @@ public:
 
     WalPrefetch(const Repository &repository, Options options);
 
-    // Moves the segment to `path`, or returns false. `name_of` is empty for a segment that is not wanted.
-    bool take(std::uint64_t segment, const std::string &path, const std::function<std::string(std::uint64_t)> &name_of);
+    // Moves the segment to `path`. If no batch has it, returns the result of `fetch_alone`. `name_of` is empty for a
+    // segment that is not wanted.
+    bool take(std::uint64_t segment, const std::string &path, const std::function<std::string(std::uint64_t)> &name_of,
+              const std::function<bool()> &fetch_alone);
 
     void clear();
 
 private:
-    void fetch(const std::vector<std::string> &names) const;
+    void fetch(const std::vector<std::string> &names);
 
     const Repository &repository_;
     Options options_;
     std::uint64_t next_ = 0;       // the first segment that no batch has had
-    std::set<std::string> wanted_; // the names in the last batch that are not taken yet
+    std::set<std::string> wanted_; // the names in the batches that are not taken yet
+    std::string error_;            // of the last batch; only for the thread while that runs
+    bool has_warned_ = false;
     BackgroundWork work_;
 };
 

@@ -88,8 +88,10 @@ void test_segments(const Repository &repository, const std::vector<std::string> 
     WalPrefetch prefetch(repository, {copy + "/pg_wal/prefetch", copy, segment_bytes});
     const auto name_of = [&segments](std::uint64_t i) { return i < segments.size() ? segments[i] : ""; };
     for (std::size_t i = 0; i < segments.size(); i++) {
-        if (!prefetch.take(i, scratch, name_of))
+        prefetch.take(i, scratch, name_of, [&] {
             run_pgbackrest(repository, {"archive-get", {"--pg1-path=" + copy, segments[i], scratch}});
+            return true;
+        });
         os::remove_tree(scratch);
         progress.show((i + 1) * 100 / segments.size());
     }
