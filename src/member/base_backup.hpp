@@ -25,7 +25,8 @@ struct BaseBackup {
     bool is_flushed = true;
 };
 
-// The copy is durable if the status is 0. Throws os::Stopped, and std::system_error if the flush fails.
+// The copy is durable if the status is 0. It fails as soon as the arriving WAL leaves too little disk space for the
+// rest. Throws os::Stopped, and std::system_error if the flush fails.
 os::Ran take_base_backup(const BaseBackup &backup, os::Echo echo, const os::Hear &hear);
 
 } // namespace member_files
