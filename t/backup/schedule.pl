@@ -155,11 +155,17 @@ $cluster->poll('london', q{SELECT count(*) FROM ha_events WHERE code = 'problem_
     qr/^[1-9]/, 'a later retry ends the problem');
 
 # -- a backup that works may take any time, and one that hangs may not
+configure('london', 'pg_ha.backup_interval', '12s');    # a backup is overdue after 18.5 s
 behave('london.now', 'slow');
 configure('london', 'pg_ha.backup_stall_timeout', '2s');
 my $stalled = q{SELECT count(*) FROM ha_backup_history WHERE detail ~ 'no progress for 2 s'};
-$cluster->poll('london', q{SELECT running, last_backup_age > '9s' FROM ha_backups}, 'backup|t',
+$cluster->poll('london', q{SELECT running, last_backup_age > '21s' FROM ha_backups}, 'backup|t',
     'a slow backup runs on');
+my $alert = q{SELECT problem FROM ha_health WHERE "check" = 'backup_age_seconds'};
+is($cluster->sql($_, $alert), '', "without an alert on $_") for qw(london rome);
+configure('london', 'pg_ha.backup_stall_timeout', '0');
+$cluster->poll('rome', $alert, qr/last backup is \d+ s old/, 'control: it is overdue if a hang would never end it');
+configure('london', 'pg_ha.backup_stall_timeout', '2s', 'pg_ha.backup_interval', '4s');
 is($cluster->sql('london', $stalled), 0, 'beyond the timeout');
 $cluster->poll('rome', q{SELECT running_backup_seconds >= 2 FROM ha_resources WHERE name = 'london'}, 't',
     'the standbys know for how long');
