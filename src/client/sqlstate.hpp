@@ -28,5 +28,6 @@ inline constexpr std::string_view cannot_connect_now = "57P03";
 inline constexpr std::string_view order_refused = "HA008";
 inline constexpr std::string_view order_unfinished = "HA009";
 inline constexpr std::string_view slots_lost = "HA013";
+inline constexpr std::string_view index_corrupted = "XX002";
 
 } // namespace pg_ha::sqlstate

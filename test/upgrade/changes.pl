@@ -69,11 +69,6 @@ refuses_sql(q{CREATE COLLATION spanish (locale = 'es_AR.ISO-8859-1', version = '
         . ' CREATE INDEX ON fees (kind COLLATE spanish)',
     qr/public.spanish in version 2.0, but .*run ALTER COLLATION public.spanish REFRESH VERSION/s,
     'DROP COLLATION spanish CASCADE');
-SKIP: {
-    skip('both versions have the same ICU', 1) if PgHaUpgrade::have_same_icu();
-    refuses_sql('CREATE TABLE parts (key text COLLATE "und-x-icu") PARTITION BY RANGE (key)',
-        qr/"und-x-icu" in version [\d.]+, which the new installation lacks/, 'DROP TABLE parts');
-}
 $cluster->replacing_step('paris', 'check', qq{mv $synonyms $synonyms.gone; "\$@"; mv $synonyms.gone $synonyms},
     sub { refuses(qr/paris: .*names.syn/s, 'a dictionary file that a standby lacks') });
 

@@ -5,6 +5,7 @@
 #include "cli/procedure/procedure.hpp"
 #include "client/wait.hpp"
 #include "cluster_check.hpp"
+#include "collations.hpp"
 #include "debian_move.hpp"
 #include "losses.hpp"
 #include "member/control_data.hpp"
@@ -86,6 +87,7 @@ private:
     mutable std::unique_ptr<NewCluster> new_cluster_;
     std::vector<PlannerStatistics> statistics_;
     std::string role_defaults_;
+    CollationVersions old_collations_;
     Refusals obstacles_;
     std::mutex losses_mutex_;
     std::map<std::string, UpgradeLoss> losses_; // of all members, by what is lost
@@ -208,7 +210,9 @@ void ClusterUpgrade::prepare() {
     plan_.has_backup = findings.has_backup;
     for (const std::string &warning : findings.warnings)
         warn(warning);
-    for (const auto &[name, reply] : check_hosts(*hosts_, obstacles_)) {
+    const std::map<std::string, UpgradeReply> replies = check_hosts(*hosts_, obstacles_);
+    check_same_collations(replies, obstacles_);
+    for (const auto &[name, reply] : replies) {
         rehearsal_seconds_ += reply.rehearsal_seconds;
         for (const std::string &note : reply.notes)
             warn(std::string(name).append(": ").append(note));
@@ -325,6 +329,7 @@ void ClusterUpgrade::pause() {
     if (plan_.has_backup && !findings.has_backup)
         throw Failure("the backup for a rollback has been deleted since the checks");
     role_defaults_ = export_role_defaults(server_);
+    old_collations_ = export_collation_versions(server_);
     was_archiving_ = archives_wal(session);
     was_synchronous_ = session.value("SELECT write_quorum > 1 FROM " + schema + "ha_cluster") == "t";
     os::write_file(server_.directory + "/" + upgrade_notice_file,
@@ -383,6 +388,7 @@ void ClusterUpgrade::await_standbys() {
     };
     const char *hint = "The servers' logs have the reason.";
     wait_for_none(obstacle, {standby_timeout, hint});
+    verify_changed_collations(server, old_collations_);
     import_statistics(server, statistics_);
     for (const PlannerStatistics &statistics : statistics_)
         if (!statistics.error.empty())

@@ -8,6 +8,7 @@
 #include "cli/host/host_member.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/output/table.hpp"
+#include "collations.hpp"
 #include "core/version.hpp"
 #include "debian_move.hpp"
 #include "losses.hpp"
@@ -34,22 +35,6 @@ constexpr unsigned first_major_with_smaller_lock_table = 19;
 
 // The new catalogs, their WAL or dump, and the package for the standbys.
 constexpr std::uint64_t catalog_copies = 3;
-
-// The collations that any object uses. pg_depend omits the built-in ones. Those of PostgreSQL's own provider sort by
-// code point in every version.
-constexpr const char *collation_versions = R"(
-    SELECT 'the default collation' AS name, format('DATABASE %I REFRESH COLLATION', datname) AS refresh,
-        datcollversion AS recorded, pg_database_collation_actual_version(oid) AS actual
-    FROM pg_database WHERE datname = current_database() UNION ALL
-    SELECT 'collation ' || oid::regcollation, format('COLLATION %s REFRESH', oid::regcollation),
-        collversion, pg_collation_actual_version(oid)
-    FROM pg_collation WHERE collprovider NOT IN ('d', 'b') AND oid IN (
-        SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass
-        UNION SELECT attcollation FROM pg_attribute WHERE NOT attisdropped UNION SELECT typcollation FROM pg_type
-        UNION SELECT rngcollation FROM pg_range UNION SELECT unnest(partcollation) FROM pg_partitioned_table
-        UNION SELECT (regexp_matches(tree, ':inputcollid (\d+)', 'g'))[1]::oid FROM (
-            SELECT concat(indexprs, indpred) FROM pg_index UNION ALL SELECT partexprs::text FROM pg_partitioned_table
-            UNION ALL SELECT conbin::text FROM pg_constraint UNION ALL SELECT adbin::text FROM pg_attrdef) e(tree)))";
 
 // PostgreSQL loads these only when they are needed, so the trial server starts without them.
 constexpr std::array library_settings = {"session_preload_libraries", "local_preload_libraries", "archive_library"};
@@ -193,34 +178,6 @@ std::set<std::string> check_software(const NewCluster &trial, const DatabaseNeed
     return missing;
 }
 
-// In another sort order, an index or a partitioned table gives wrong results without any error. The upgrade would
-// also overwrite the recorded version, from which PostgreSQL warns of an earlier change.
-void check_collations(const LocalServer &server, const NewCluster &trial, const std::string &database,
-                      Refusals &obstacles) {
-    const Answer used = upgrade_session(server, database).ask(collation_versions);
-    const Answer restored = Session(trial.conninfo(database)).ask(collation_versions);
-    std::map<std::string, std::string> new_versions;
-    for (std::size_t row = 0; row < restored.rows(); row++)
-        new_versions[restored.text(row, "name")] = restored.text(row, "actual");
-    for (std::size_t row = 0; row < used.rows(); row++) {
-        const std::string actual = used.text(row, "actual");
-        const std::string recorded = used.get(row, "recorded").value_or(actual);
-        std::string use = "database \"" + database + "\" uses " + used.text(row, "name") + " in version ";
-        use += recorded;
-        if (recorded != actual)
-            obstacles.add(use + ", but this host has version " + used.text(row, "actual"),
-                          "Give all hosts the same ICU and C library. Rebuild the indexes and check the partitions "
-                          "that use it, and then run ALTER " +
-                              used.text(row, "refresh") + " VERSION.");
-        // Only a temporary table or an invalid index uses a collation that the trial does not.
-        else if (const auto found = new_versions.find(used.text(row, "name"));
-                 found != new_versions.end() && found->second != actual)
-            obstacles.add(use + ", which the new installation lacks",
-                          "Indexes and partitions could give wrong results. Install a build with the same ICU and C "
-                          "library, or upgrade with logical replication.");
-    }
-}
-
 void note_changed_defaults(const LocalServer &server, const NewCluster &trial, std::vector<std::string> &notes) {
     const std::string old_defaults = upgrade_session(server).value(
         "SELECT json_object_agg(name, boot_val) FROM pg_settings WHERE source = 'default' AND context <> 'internal'");
@@ -305,12 +262,12 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
     });
     if (is_primary)
         obstacles.check([&] { times.check = seconds_of([&] { trial.check(); }); });
-    trial.start();
+    trial.start({"--client_min_messages=error"}); // PostgreSQL would warn each session of a changed collation
     const RestoredSchema restored = restore_trial_schema(server, trial, missing_libraries, obstacles, times);
     if (comparison)
         reply.schema_changes = comparison->differences(restored);
     for (const auto &[database, omitted] : restored.databases)
-        check_collations(server, trial, database, obstacles);
+        check_collations(server, trial.conninfo(database), database, reply, obstacles);
     if (is_primary) {
         trial.stop();
         time_remaining_work(server, directory, times);

@@ -225,6 +225,7 @@ struct UpgradeReply {
     std::vector<std::string> schema_changes{};
     std::vector<UpgradeLoss> losses{};
     std::vector<UpgradeObstacle> obstacles{};
+    std::vector<std::string> new_collations{}; // the versions that differ in the new installation
 
     // Of inspect. check_rollback reports only has_admitted, and notes.
     std::vector<std::string> kept_data{};
@@ -240,6 +241,7 @@ struct UpgradeReply {
         key.optional("schema_changes", self.schema_changes);
         key.optional("losses", self.losses);
         key.optional("obstacles", self.obstacles);
+        key.optional("new_collations", self.new_collations);
     }
 };
 
