@@ -9,6 +9,7 @@ use parent 'PgHaRestore';
 use Digest::SHA qw(sha1_hex);
 use File::Basename qw(basename);
 use POSIX qw(strftime);
+use PgHaAge qw(aged);
 use PgHaRouter;
 
 my $limit = 3600;
@@ -36,13 +37,17 @@ sub pg_ctl {
     return ("$self->{bindir}/pg_ctl", '-D', $data, '-l', "$data.log", '-t', $limit, @arguments);
 }
 
-sub segment_name { my ($number) = @_; return sprintf '%08X%08X%08X', 1, $number >> 8, $number & 255; }
+sub segment_name {
+    my ($self, $number) = @_;
+    return sprintf '%08X%08X%08X', $self->{size}{age}, $PgHaAge::first_log + ($number >> 8), $number & 255;
+}
 
 # Leaves a stopped server without pg_ha. Its WAL begins after the segments that add_history() invents.
 sub fill {
     my ($self, $name) = @_;
     my ($data, $size, $port) = ($self->data($name), $self->{size}, $self->node($name)->{port});
     $self->must_run('cp', '-aT', $self->new_data_directory, $data);
+    aged(timeline => $size->{age}, $size->{age} > 3 ? (xids_left => $size->{roles} * 3) : ())->($self);
     PgHaCluster::append("$data/postgresql.conf", <<"END");
 port = $port
 listen_addresses = '127.0.0.1'
@@ -68,7 +73,7 @@ END
     $self->must_run($self->pg_ctl($data, 'start'));
     $self->must_run("$self->{bindir}/psql", $self->login($name), qw(-Xq -v ON_ERROR_STOP=1 -f), "$data.sql");
     $self->must_run($self->pg_ctl($data, 'stop'));
-    $self->must_run("$self->{bindir}/pg_resetwal", '-l', segment_name($size->{wal} + 1), $data);
+    $self->must_run("$self->{bindir}/pg_resetwal", '-l', $self->segment_name($size->{wal} + 1), $data);
     return;
 }
 
@@ -87,7 +92,8 @@ sub with_checksum {
 sub link_backup {
     my ($self, $original, $time, $segment) = @_;
     my $label = strftime('%Y%m%d-%H%M%SF', gmtime $time);
-    my ($name, $lsn) = (segment_name($segment), sprintf '%X/%X', $segment >> 8, ($segment & 255) << 24 | 40);
+    my $name = $self->segment_name($segment);
+    my $lsn = sprintf '%X/%X', $PgHaAge::first_log + ($segment >> 8), ($segment & 255) << 24 | 40;
     my $manifest = PgHaCluster::read_file("$original/backup.manifest");
     $manifest =~ s/^backup-(?:label|reference)=\K.*/"$label"/mg;
     $manifest =~ s/^backup-archive-\w+=\K.*/"$name"/mg;
@@ -117,10 +123,10 @@ sub add_history {
     my ($backups, $segments) = @{ $self->{size} }{qw(backups wal)};
     my ($first) = glob $self->repository . '/archive/main/*/*/*-*';
     my ($archive, $name, $suffix) = $first =~ m{(.*)/\w+/(\w+)(-.*)};
-    for (my $number = 1; segment_name($number) lt $name; $number++) {
-        my $directory = "$archive/" . substr segment_name($number), 0, 16;
+    for (my $number = 1; $self->segment_name($number) lt $name; $number++) {
+        my $directory = "$archive/" . substr $self->segment_name($number), 0, 16;
         mkdir $directory;
-        link $first, "$directory/" . segment_name($number) . $suffix or die "link: $!\n";
+        link $first, "$directory/" . $self->segment_name($number) . $suffix or die "link: $!\n";
     }
     my $original = $self->repository . '/backup/main/' . ($self->labels)[0];
     $self->link_backup($original, time - ($backups - $_) * 7 * 86_400, 1 + $_ * $segments / $backups)
@@ -129,6 +135,15 @@ sub add_history {
     $self->give_up('pgBackRest has not accepted the invented backups') if $self->backups('london') != $backups;
     return;
 }
+
+# Removes the histories that pgBackRest's expiry would remove.
+sub expire_histories {
+    my ($self) = @_;
+    my @files = glob $self->repository . '/archive/main/*/*.history';
+    return unlink grep { hex basename($_, '.history') < $self->{size}{age} } @files;
+}
+
+sub routed_session { my ($self) = @_; return PgHaSession->new($self, $self->{router}->conninfo); }
 
 # Returns when each client has a backend on the primary, through a router.
 sub connect_clients {

@@ -2,6 +2,7 @@
 #
 # WAL files a second to and from S3 over a long link: the copy to the second repository beside pgBackRest's
 # asynchronous archive-push, and the replay of a restore beside PostgreSQL with the asynchronous archive-get.
+# Also the rate at which the server's archiver stores a backlog in the first repository, locally and over that link.
 # Started by scripts/bench off-site.
 use strict;
 use warnings;
@@ -47,18 +48,41 @@ sub pgbackrest {
         "--lock-path=$dir/lock", @arguments);
 }
 
-# Returns the names of the files. They compress to about a tenth.
-sub write_wal {
-    my $first = sql('SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
+sub await_archiver {
+    return $cluster->poll('london', q{SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ 'ready'}, 0,
+        'the first repository has the WAL', $limit);
+}
+
+# The files compress to about a tenth.
+sub fill_segments {
     sql(<<'END') for 1 .. $files;
 TRUNCATE filler;
 INSERT INTO filler SELECT md5(random()::text) || repeat(' ', 200) FROM generate_series(1, 52000);
 COMMIT;
 SELECT pg_switch_wal()
 END
-    $cluster->poll('london', q{SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ 'ready'}, 0,
-        'the first repository has the WAL', $limit);
+    return;
+}
+
+# Returns the names of the files.
+sub write_wal {
+    my $first = sql('SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
+    fill_segments();
+    await_archiver();
     return grep { $_ ge $first } map {m{/(\w{24})[.]done}} glob "$data/pg_wal/archive_status/*";
+}
+
+sub print_archiving_rate {
+    my ($place) = @_;
+    await_archiver();
+    my $archiver = sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'});
+    kill 'STOP', $archiver or $cluster->give_up('there is no archiver');
+    fill_segments();
+    sql('CHECKPOINT');
+    my $waiting = () = glob "$data/pg_wal/archive_status/*.ready";
+    my $rate = $waiting / seconds_of(sub { kill 'CONT', $archiver; await_archiver(); });
+    printf "archiving to %s: %.2f files/s, %.0f MB/s\n", $place, $rate, 16 * $rate;
+    return;
 }
 
 # As PostgreSQL's archiver does with a backlog.
@@ -104,6 +128,7 @@ $cluster->start_alone_with_backups;
 sql('CREATE TABLE filler (line text)');
 run($s3->bucket_command('offsite'), '--insecure');
 PgHaCluster::write_file("$dir/secrets", "s3-key=a\ns3-key-secret=b\ncipher-pass=any\n");
+print_archiving_rate('a local directory');
 print "processes  measure  pgBackRest files/s  pg_hactl files/s  ratio\n";
 for my $count (@processes) {
     $cluster->must('london', qw(backup setup --second --repository s3://offsite/shop --stanza), "own$count",
@@ -129,4 +154,9 @@ for my $count (@processes) {
     $cluster->heal;
     kill 'CONT', $worker;
 }
+$cluster->must('london', qw(backup setup --second --off));
+$cluster->must('london', qw(backup setup --replace --repository s3://offsite/first --s3-endpoint), $s3->endpoint,
+    '--secrets', "$dir/secrets", qw(-o repo1-storage-verify-tls=n));
+$cluster->delay_one_way('clients', 'storage', $milliseconds);
+print_archiving_rate("S3 with a round trip of $milliseconds ms");
 done_testing();

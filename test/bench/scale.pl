@@ -5,20 +5,23 @@ use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin, "$FindBin::Bin/../../t/lib";
+use Figures;
 use Getopt::Long;
 use JSON::PP;
 use List::Util qw(any);
 use ScaleMeter qw(measure measure_command worker_megabytes);
 use ScaleSite;
 use Test::More;
+use Time::HiRes qw(time);
 
 GetOptions('job=s' => \my @chosen) or exit 2;
 my ($dimension) = @ARGV;
 Test::More->builder->output('/dev/null');
 STDOUT->autoflush;
 
-my %size = (tables => 2000, databases => 10, roles => 100, connections => 200, data => 500, backups => 10, wal => 2000);
-$size{$dimension} *= 10 if $dimension ne 'usual';
+my %size = (tables => 2000, databases => 10, roles => 100, connections => 200, data => 500, backups => 10, wal => 2000,
+    age => 3);
+$size{$dimension} *= $dimension eq 'age' ? 100 : 10 if $dimension ne 'usual';
 
 # The dimensions on which each group of jobs can depend.
 my %dimensions_of = (
@@ -31,7 +34,7 @@ my %dimensions_of = (
     status => 'tables databases roles connections data backups wal',
     failover => 'tables databases roles connections',
 );
-my %wanted = map { $_ => 1 } grep { "usual $dimensions_of{$_}" =~ /\b$dimension\b/ } @chosen;
+my %wanted = map { $_ => 1 } grep { "usual age $dimensions_of{$_}" =~ /\b$dimension\b/ } @chosen;
 exit if !%wanted;
 
 my $site = ScaleSite->new(%size);
@@ -167,7 +170,40 @@ sub inspections {
     return report('idle for 5 s', { %{ measure(sub { sleep 5 }) }, mb => worker_megabytes() });
 }
 
+# The idle backends are frozen instead of killed, because on a real site their exit does not compete with the other
+# members for the CPU. Returns the seconds until a routed session's next commit, and from there until it is archived.
+sub fail_over_without_exit {
+    my $old = primary();
+    $site->connect_clients($old);
+    $site->expire_histories;
+    my $writer = $site->routed_session;
+    my $commits = sub { $writer->ask('INSERT INTO ledger VALUES (1) RETURNING id', 600) eq '1' };
+    $site->until_true(60, 'a commit', $commits);
+    my %is_idle =
+        map { $_ => 1 } split /\n/, $site->sql($old, q{SELECT pid FROM pg_stat_activity WHERE usename = 'role1'});
+    my @others = grep { !$is_idle{$_} } PgHaCluster::family($site->postmaster($old));
+    kill 'STOP', keys %is_idle;
+    my $killed_at = time;
+    kill 'KILL', @others;
+    $site->until_true(600, 'a commit', $commits);
+    my $committed_at = time;
+    my $segment = $writer->ask('SELECT pg_walfile_name(pg_switch_wal())');
+    my $pattern = $site->repository . '/archive/main/*/' . substr($segment, 0, 16) . "/$segment-*.zst";
+    $site->until_true(900, 'the commit is archived', sub { my @files = glob $pattern });
+    my @seconds = ($committed_at - $killed_at, time - $committed_at);
+    $writer->end;
+    kill 'KILL', keys %is_idle;
+    $site->kill_everything($old);
+    $site->launch($old);
+    $site->wait_home($old, 600);
+    await_health();
+    return \@seconds;
+}
+
 sub changes_of_primary {
+    my @rounds = map { fail_over_without_exit() } 1 .. 5;
+    report('failover, without the exit', { seconds => median(map { $_->[0] } @rounds) });
+    report('first archived WAL after it', { seconds => median(map { $_->[1] } @rounds) });
     my $old = primary();
     $site->connect_clients($old);
     my @others = grep { $_ ne $old } members();

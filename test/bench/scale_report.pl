@@ -33,7 +33,7 @@ $cost{ $_->{job} }{ $_->{dimension} } = $_ for @lines;
 
 sub print_table {
     my ($title, $key, @jobs) = @_;
-    print "\n", row($title, map { $_ eq 'usual' ? $_ : "10 x $_" } @dimensions), row(('---') x (1 + @dimensions));
+    print "\n", row($title, map { /^(?:usual|age)$/ ? $_ : "10 x $_" } @dimensions), row(('---') x (1 + @dimensions));
     for my $job (@jobs) {
         my @values = map { $cost{$job}{$_}{$key} } @dimensions;
         next if !any {defined} @values;
