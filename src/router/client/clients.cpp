@@ -17,6 +17,9 @@ constexpr std::size_t spare_clients = 128;
 // Ending a smaller session would not be worth its loss.
 constexpr std::size_t large_session_bytes = std::size_t{32} * 1024;
 
+// Leaving a backend takes several system calls, which must not delay the sessions that wait for the new primary.
+constexpr std::size_t idle_moves_per_tick = 200;
+
 Error too_many_clients() {
     return {"53300", "sorry, too many clients already", "", "See --max-connections of pg_ha_router."};
 }
@@ -69,6 +72,8 @@ ClientCounts Clients::counts() {
 
 void Clients::tick() {
     context_.pooling.tick();
+    if (has_idle_moves_)
+        move_idle_sessions();
     if (++ticks_ % (std::chrono::seconds(1) / tick_interval) == 0)
         balance();
 }
@@ -78,6 +83,18 @@ void Clients::follow_topology() {
     for (const std::unique_ptr<Client> &client : all_)
         if (Relay *relay = client->relay())
             relay->follow_topology();
+    has_idle_moves_ = true;
+}
+
+void Clients::move_idle_sessions() {
+    std::size_t moves = 0;
+    for (const std::unique_ptr<Client> &client : all_) {
+        if (Relay *relay = client->relay(); relay != nullptr && relay->catch_up())
+            moves++;
+        if (moves == idle_moves_per_tick)
+            return;
+    }
+    has_idle_moves_ = false;
 }
 
 // Sessions last long, so a standby that returns would get few. Each call moves a tenth of the excess.

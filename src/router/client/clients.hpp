@@ -33,12 +33,14 @@ public:
 
 private:
     Client &add(std::shared_ptr<Stream> socket);
+    void move_idle_sessions();
     void balance();
     void end_largest(std::size_t excess_bytes);
 
     ClientContext &context_;
     std::list<std::unique_ptr<Client>> all_;
     std::int64_t ticks_ = 0;
+    bool has_idle_moves_ = false;
     bool lacks_memory_ = false;
 };
 

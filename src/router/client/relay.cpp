@@ -22,6 +22,7 @@ std::size_t backlog_of(const Link *link) {
 // ---- the client's events ----
 
 void Relay::from_client(std::string_view bytes) {
+    catch_up();
     last_request_at_ = pooling_.now();
     waits_.note_client_data();
     if (counted_.work != nullptr)
@@ -57,6 +58,22 @@ void Relay::cancel_for_server() {
         cancellation_ =
             std::make_unique<Cancellation>(cluster_.dial_settings(), *address, server->address.host,
                                            core_.identity().cancel_key(), core_.options().cancel_tail, [] {});
+}
+
+// ---- changes of the topology ----
+
+void Relay::follow_topology() {
+    is_behind_topology_ = true;
+    if (!core_.is(State::forwarding) || !core_.is_at_rest() || !core_.can_move())
+        catch_up();
+}
+
+bool Relay::catch_up() {
+    if (!is_behind_topology_)
+        return false;
+    is_behind_topology_ = false;
+    run([this] { borrower_.follow_topology(); });
+    return true;
 }
 
 // ---- the servers' events ----

@@ -30,10 +30,13 @@ public:
     // The handler `ended` follows once a server has the client's last requests.
     void client_closed();
 
+    // An idle session that can move keeps its backends until catch_up(), which its next request calls too.
+    void follow_topology();
+
+    // Returns false if there was nothing to do.
+    bool catch_up();
+
     // See Borrower.
-    void follow_topology() {
-        run([this] { borrower_.follow_topology(); });
-    }
     void leave_read_server() {
         run([this] { borrower_.leave_read_server(); });
     }
@@ -92,6 +95,7 @@ private:
     Waits waits_{pooling_, *session_, borrower_, *this};
     std::unique_ptr<Cancellation> cancellation_;
     bool reported_login_ = false;
+    bool is_behind_topology_ = false;
     Instant last_request_at_;
 
     // The figures of the session's pool, and what the session had done when they were last updated.
