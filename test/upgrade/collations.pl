@@ -53,6 +53,8 @@ $cluster->upgrade_says('london', 1,
     qr/sorts the rows of these indexes differently: public.words_pkey, public.lowered\n.*was rolled back/s,
     'indexes in another order stop the upgrade before it admits clients');
 $cluster->runs('old');
+$cluster->wait_ready('london');
+unlike($cluster->sql('london', 'TABLE ha_fitness'), qr/data_damaged/, 'the old version has no damaged data');
 
 replicate(q{DELETE FROM words WHERE word > 'b'; VACUUM (INDEX_CLEANUP on) words});
 like($cluster->must_upgrade('london', 'without that row, the upgrade succeeds')->{output},
