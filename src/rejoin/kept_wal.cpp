@@ -211,12 +211,14 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
     const std::uint64_t fork = raw(found.fork.lsn) / segment_bytes;
     const std::uint64_t end = raw(journal.own.lsn) / segment_bytes + 1;    // recovery's checkpoint may lie behind our end
     const std::uint64_t last = (raw(journal.own.lsn) - 1) / segment_bytes; // what comes after may be empty
-    std::vector<std::string> common, all, diverged;
+    std::vector<std::string> common, all, diverged, histories;
     for (const std::string &name : os::entries(wal(places))) {
         const auto segment = parse_segment(name, segment_bytes);
         if (segment && segment->number >= first && segment->number < fork)
             common.push_back(name);
-        else if (is_history_file(name) || (segment && segment->number >= first && (segment->number <= end || holds_wal(places, *segment, segment_bytes))))
+        else if (is_history_file(name) && name >= history_name(found.checkpoint.timeline)) // the primary has the earlier ones
+            histories.push_back(name);
+        else if (segment && segment->number >= first && (segment->number <= end || holds_wal(places, *segment, segment_bytes)))
             all.push_back(name);
         if (segment && segment->number >= fork && segment->number <= last && segment->timeline >= found.fork.timeline)
             diverged.push_back(name);
@@ -229,6 +231,7 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
     os::make_directory(saved(places), 0700);
     copy_segments(common, wal(places), saved(places), links ? os::link_file : os::copy_file);
     copy_segments(all, wal(places), saved(places));
+    copy_segments(histories, wal(places), saved(places));
     os::copy_file(control_file(places), saved(places) + "/pg_control");
     return set_aside(places, journal, diverged, saved(places), found.fork, os::link_file); // those are only read, too
 }
@@ -243,7 +246,7 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
         if (segment && segment->timeline == journal.own.timeline && segment->number >= raw(journal.fork.lsn) / bytes &&
             segment->number <= raw(journal.own.lsn) / bytes)
             diverged.push_back(name), needed += bytes;
-        else if (is_history_file(name))
+        else if (is_history_file(name) && name >= history_name(journal.own.timeline))
             diverged.push_back(name);
     }
     require_room(places, needed);

@@ -269,7 +269,10 @@ sub check_rejoin_among_dumps {
     my ($site, $history) = ($self->{site}, $self->{site}->history);
     $history->leave_dumps($successor);
     $self->boot($host);
+    my $earlier_fixes = @{ $self->{fixes} // [] };
     $self->settle;
+    my @fixes = @{ $self->{fixes} // [] };
+    $site->finding('rewind_fails', "$host needs: $_") for grep { /reinit/ } splice @fixes, $earlier_fixes;
     my $now = $history->dumps($host);
     $site->finding('files_differ', "$host had:\n${before}and has:\n$now") if $now ne $before;
     my $journal = $history->shell($host, 'cat $data.pg_ha/rejoin || :')->{out};
