@@ -65,7 +65,7 @@ start_writer() {
 
 has_written() { cat "$dir/writer.log" && [ "$(wc -l <"$dir/written")" -ge "$1" ]; }
 writer_continues() { wait_for 120 "the client writes $1" has_written $(($(wc -l <"$dir/written") + 20)); }
-lost_rows() { "${writer_psql[@]}" -c 'TABLE written' | sort | comm -13 - <(sort "$dir/written") | wc -l; }
+lost_rows() { "${writer_psql[@]}" -c 'SELECT id FROM written' | sort | comm -13 - <(sort "$dir/written") | wc -l; }
 
 stop_writer() {
     rm "$dir/writing"

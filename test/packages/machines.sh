@@ -5,6 +5,7 @@
 # Hosts of a bare Debian in namespaces, each with its own systemd, on a network without a way out.
 
 declare -A booted # host -> process that boot_machine became
+boots=0
 
 clean_up() {
     local host
@@ -104,9 +105,15 @@ umount -l /mnt
 unset SYSTEMD_UNIT_PATH
 target=default.target
 END
-    ip netns exec "$space-$host" unshare --mount "$root/t/lib/boot_machine" "$machine" "$space-$host" \
-        >"$machine/log" 2>&1 &
-    booted[$host]=$!
+    power_on "$host"
+}
+
+# Each boot needs a new control group.
+power_on() {
+    boots=$((boots + 1))
+    ip netns exec "$space-$1" unshare --mount "$root/t/lib/boot_machine" "$dir/$1" "$space-$1-$boots" \
+        >"$dir/$1/log" 2>&1 &
+    booted[$1]=$!
 }
 
 # on HOST COMMAND...: as root there; what the shell reads from its standard input if there is no command.
