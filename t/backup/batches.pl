@@ -40,7 +40,8 @@ sub count {
     unlink "$dir/calls";
     my ($status, $out, $err) = $cluster->hactl('london', @arguments);
     is($status, 0, "@arguments") or diag("$out$err");
-    my @calls = grep { /\b$of_pgbackrest\b/ && /\b[0-9A-F]{24}(?: |$)/ } split /\n/, PgHaCluster::read_file("$dir/calls");
+    my @calls =
+        grep { /\b$of_pgbackrest\b/ && /\b[0-9A-F]{24}(?: |$)/ } split /\n/, PgHaCluster::read_file("$dir/calls");
     return (scalar @calls, scalar(() = $err =~ /batch of WAL files has failed/g));
 }
 

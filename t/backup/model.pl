@@ -252,7 +252,7 @@ sub take_step {
     write_row();
     $cluster->archive_all($primary);
     $cluster->poll($primary, qq{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'pg_ha_archive'
-        AND restart_lsn < pg_current_wal_lsn() - $segment_mb * 1024 * 1024}, 0, "the predecessor's WAL is archived too");
+        AND restart_lsn < pg_current_wal_lsn() - ($segment_mb << 20)}, 0, "the predecessor's WAL is archived too");
 
     my $since = restorable_from('ha_backups');
     is_deeply([ map { $_->{time} } grep { $_->{epoch} < $since && $_->{epoch} >= time - $retention } @restorable ], [],
@@ -290,6 +290,7 @@ for my $step ('full', is_short_form() ? 'switchover' : (@script, 'manifest_damag
 }
 cmp_ok($count{plans}, '>', 0, 'the history had restorable times');
 note("seed $seed: @{[ scalar @history ]} steps, $count{plans} plans, $count{restores} of them run, "
-        . "$count{outside} times outside the span, $count{gaps} steps with a gap; from timeline ${\ ($age{timeline} // 1)}, "
-        . "$segment_mb MB segments, next transaction " . $cluster->sql($primary, 'SELECT pg_current_xact_id()::xid'));
+        . "$count{outside} times outside the span, $count{gaps} steps with a gap; "
+        . "from timeline ${\ ($age{timeline} // 1)}, $segment_mb MB segments, next transaction "
+        . $cluster->sql($primary, 'SELECT pg_current_xact_id()::xid'));
 done_testing();

@@ -160,6 +160,15 @@ sub view_of {
     return \%view;
 }
 
+# The settings of roles reach the standby by its WAL, which a restart of db1 has interrupted.
+sub await_standby {
+    my ($self) = @_;
+    my $site = $self->{site};
+    my $end = $site->must_sql('db1', 'SELECT pg_current_wal_flush_lsn()');
+    return $site->poll($site->{timeout}, sub { $site->sql('db2', "SELECT pg_last_wal_replay_lsn() >= '$end'") eq 't' })
+        // die "the site's standby does not catch up\n";
+}
+
 # The host db1 must be new.
 sub build {
     my ($self) = @_;
@@ -174,6 +183,7 @@ sub build {
     $self->shell('db2', $make_standby) if @hosts > 1;
     $self->shell('db1', map { $_->{sql} } $self->traits);
     $self->shell($_, map { $_->{last} } $self->traits) for @hosts;
+    $self->await_standby if @hosts > 1;
     $self->{before}{$_} = $self->view_of($_) for @hosts;
     my @logins = ('app', $self->has('job') ? 'job' : (), $self->has('tls') ? qw(ssl_cert_file ssl_ca_file) : ());
     $self->{before}{db1}{$_} or die "the site's client $_ cannot log in\n" for @logins;

@@ -2,9 +2,9 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2034  # scripts/check-packages sets and reads the variables
 #
-# The part of scripts/check-packages --next: three hosts move from Debian 12 to 13, and then from PostgreSQL 15 to 17, by
-# the commands of docs/upgrades.md and docs/major-upgrade.md. The README's application writes throughout. The operator
-# accepts Debian's offer to upgrade the cluster. In the negative control, a host's locale has another order.
+# The part of scripts/check-packages --next: three hosts move from Debian 12 to 13, and then from PostgreSQL 15 to 17,
+# by the commands of docs/upgrades.md and docs/major-upgrade.md. The README's application writes throughout. The
+# operator accepts Debian's offer to upgrade the cluster. In the negative control, a host's locale has another order.
 
 os_step() { upgrades "Upgrading the operating system" "$1" 1 | sed "s/\<db3\>/${2:-db3}/g"; }
 app_sql() { on "$1" sudo -u postgres psql -XAtq -v ON_ERROR_STOP=1 app; }
@@ -84,7 +84,8 @@ upgrade_host() {
     cp "$dir/step.log" "$logs/full-upgrade-$1.log"
     grep -q 'pg_upgradecluster pre-upgrade checks failed' "$dir/step.log" || bad "Debian has tried its upgrade on $1"
     on "$1" grep -q '^13' /etc/debian_version || bad "$1 has Debian 13"
-    [ "$(sql "$1" 'SHOW hba_file' 2>/dev/null)" = "/etc/postgresql/$version/main/pg_hba.conf" ] || bad "$1 runs as before"
+    [ "$(sql "$1" 'SHOW hba_file' 2>/dev/null)" = "/etc/postgresql/$version/main/pg_hba.conf" ] ||
+        bad "$1 runs as before"
     is_active "$1" "$unit" >/dev/null || bad "systemd still runs the server of $1"
     reboot_host "$1"
     lap "$1: full-upgrade and reboot"
@@ -142,7 +143,8 @@ upgrade_major_version() {
         do_on db3 "the rolling restart"
     wait_for 120 "the cluster is healthy on Debian 13" has_voters db3 3
     phase "upgrade to PostgreSQL 17"
-    do_on "$(primary)" "the major upgrade" <<<"$(block README.md "Fail over, restore and upgrade" 0 1 | tail -n 1) --yes"
+    block README.md "Fail over, restore and upgrade" 0 1 | sed -n '$s/$/ --yes/p' |
+        do_on "$(primary)" "the major upgrade"
     cat "$dir/step.log"
     version=17 unit=postgresql@17-main
     wait_for 120 "the cluster is healthy with PostgreSQL 17" has_voters db3 3
