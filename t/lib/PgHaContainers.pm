@@ -33,6 +33,20 @@ sub make_volumes {
     }
 }
 
+# The next start of this container runs pg_hactl run with these further variables and arguments, and has a new log.
+sub describe_run {
+    my ($self, $name, $variables, @arguments) = @_;
+    my $node = $self->node($name);
+    my @settings = (qw(listen_addresses=127.0.0.1 pg_ha.listen_addresses=127.0.0.1 fsync=off),
+        "unix_socket_directories=$self->{dir}", "pg_ha.port=$node->{peer_port}", "pg_ha.node_name=$name");
+    $node->{log} = "$self->{dir}/$name." . ++$node->{starts} . '.log';
+    $node->{command} = [
+        'env', "PGDATA=$node->{data}", 'PG_HA_HOSTS=' . $self->addresses($self->names),
+        "PG_HA_HOST=127.0.0.1:$node->{port}", "POSTGRES_PASSWORD=$ENV{PGPASSWORD}", @$variables,
+        "$self->{bindir}/pg_hactl", 'run', (map { ('-c', $_) } @settings), @arguments ];
+    return;
+}
+
 sub container {
     my ($self, @command) = @_;
     return ('unshare', @namespaces, 'sh', "$self->{dir}/run", qw(setpriv --reuid=postgres --regid=postgres --init-groups --), @command);

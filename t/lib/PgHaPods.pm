@@ -32,18 +32,10 @@ sub request_restore {
 # The further arguments are those of "backup setup". Each start has a new log.
 sub start_pod {
     my ($self, $name, @backups) = @_;
-    my $node = $self->node($name);
-    my @settings = (
-        qw(listen_addresses=127.0.0.1 pg_ha.listen_addresses=127.0.0.1 fsync=off shared_buffers=16MB),
-        qw(pg_ha.backup_interval=0 pg_ha.backup_verify_interval=0 dynamic_shared_memory_type=mmap),
-        "unix_socket_directories=$self->{dir}", "pg_ha.port=$node->{peer_port}", "pg_ha.http_port=$node->{http_port}",
-        "pg_ha.node_name=$name");
-    $node->{log} = "$self->{dir}/$name." . ++$node->{starts} . '.log';
-    $node->{command} = [
-        'env', "PGDATA=$node->{data}", 'PG_HA_HOSTS=' . $self->addresses($self->names),
-        "PG_HA_HOST=127.0.0.1:$node->{port}", "POSTGRES_PASSWORD=$ENV{PGPASSWORD}",
-        "PG_HA_RESTORE_TO_FILE=$self->{dir}/restore-to", "$self->{bindir}/pg_hactl", 'run',
-        (map { ('-c', $_) } @settings), '--', @backups ];
+    my @settings = (qw(shared_buffers=16MB pg_ha.backup_interval=0 pg_ha.backup_verify_interval=0),
+        'dynamic_shared_memory_type=mmap', 'pg_ha.http_port=' . $self->node($name)->{http_port});
+    $self->describe_run($name, ["PG_HA_RESTORE_TO_FILE=$self->{dir}/restore-to"],
+        (map { ('-c', $_) } @settings), '--', @backups);
     return $self->launch($name);
 }
 

@@ -169,6 +169,9 @@ for my $case ([ '127.0.0.1', 4, 'starts' ], [ 'localhost', 4, 'starts' ], [ '127
 
 $cluster->kill_everything('london');
 describe('london', 'work_mem=7MB');
+$cluster->start('london');
+$cluster->kill_everything('london');
+unlink $cluster->data('london') . '.arguments' or die "unlink: $!";    # release 1.5 wrote none
 # It is a copy, which must not join. PostgreSQL ends early, because its key is hidden.
 my $fill = 'mkdir /run/full; mount -t tmpfs -o size=$(($(du -sm "$0" | cut -f1) + 8))m none /run/full; cp -aT "$0" /run/full;'
     . 'cat /dev/zero >/run/full/filler || true; mount --bind /run/full "$0"; mount --bind /dev/null "$1"; shift; exec "$@"';
@@ -228,8 +231,10 @@ $cluster->power_off('paris');
 $cluster->must_run('rm', '-rf', $cluster->data('paris'));
 PgHaCluster::write_file("$data/postmaster.pid", "1\n$data\n");
 describe_in_company('london');
+unshift @{ $cluster->node('london')->{command} }, 'env', 'POSTGRES_USER=shop';
 $cluster->launch($_) for $cluster->names;
 $cluster->wait_whole(120);
+is($cluster->sql('london', q{SELECT to_regrole('shop')}), '', 'an adopted database is not initialized');
 is($cluster->sql($_, 'SELECT id FROM precious'), 42, "$_ has what was there") for $cluster->names;
 
 # -- the data directory is a volume, and the state would lie beside it, in the container's own layer

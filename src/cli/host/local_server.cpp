@@ -264,15 +264,14 @@ void check_has_no_other_manager(const LocalServer &server) {
                           "\"), and run the same command again. If it only starts this server, see docs/install.md, \"Manual setup\".");
 }
 
-void make_server(const LocalServer &server, const std::string &password_file) {
+void make_server(const LocalServer &server, const std::vector<std::string> &initdb_options) {
     const std::string what = "could not create " + server.name();
     const std::vector<std::string> texts = options_for_texts(std::getenv("LANG"));
     if (server.debian.empty()) {
         std::vector<std::string> command = {server.installation.program("initdb"), "-D", server.directory, "--auth-local=peer",
                                             "--auth-host=scram-sha-256", "--data-checksums"};
         command.insert(command.end(), texts.begin(), texts.end());
-        if (!password_file.empty())
-            command.push_back("--pwfile=" + password_file);
+        command.insert(command.end(), initdb_options.begin(), initdb_options.end());
         return (void)run_or_fail({command, environment_for(Child::member_server)}, what);
     }
     const std::size_t slash = server.debian.find('/');

@@ -55,8 +55,8 @@ LockFile read_lock_file(const std::string &directory);
 
 void check_privileges(const LocalServer &server);           // throws Failure if another user has to start it
 void check_has_no_other_manager(const LocalServer &server); // throws Failure if another program does
-// password_file: with the password of the superuser; empty: none, only the user of the same name is let in.
-void make_server(const LocalServer &server, const std::string &password_file = "");
+// The options follow the usual ones, and do not apply to Debian's layout.
+void make_server(const LocalServer &server, const std::vector<std::string> &initdb_options = {});
 void remove_new_server(const LocalServer &server); // what make_server() has just made, but not the directory itself
 bool holds_data(const LocalServer &server);        // tables or databases that somebody has made; also while it is down
 bool is_running(const LocalServer &server);

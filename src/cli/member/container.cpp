@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "container.hpp"
 
+#include "cli/host/first_data.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/wait.hpp"
+#include "container_arguments.hpp"
 #include "container_restore.hpp"
 #include "container_volume.hpp"
 #include "core/address_text.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
 #include "cli/host/host_software.hpp"
+#include "invitation.hpp"
 #include "join.hpp"
 #include "net/addresses.hpp"
 #include "newcomer.hpp"
@@ -23,7 +26,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
 #include <filesystem>
@@ -39,8 +41,6 @@
 namespace pg_ha::cli {
 
 namespace {
-
-constexpr const char *clients_line = "host  all  all  all  scram-sha-256\n";
 
 std::string port_of(const Endpoint &host) { return std::to_string(host.port); }
 // Part of the greeting that hosts of different releases compare, so an IPv6 address must stay without brackets.
@@ -193,19 +193,6 @@ Around look_around(const ContainerOptions &options) {
     return around;
 }
 
-// It gets its name when it is whole, and can be told from one that was cut off.
-void make_whole_server(const LocalServer &server, const std::string &password) {
-    const std::string directory = server.directory + ".new", password_file = directory + ".password";
-    const LocalServer fresh{directory, directory + "/postgresql.conf", ""};
-    os::remove_tree(directory);
-    os::write_file(password_file, password + "\n");
-    make_server(fresh, password_file);
-    os::remove_tree(password_file);
-    const std::string hba = directory + "/pg_hba.conf";
-    os::write_file(hba, os::read_for_edit(hba) + clients_line);
-    os::move(directory, server.directory);
-}
-
 void create(const ContainerOptions &options, const LocalServer &server) {
     CreateOptions create;
     create.directory = options.directory;
@@ -226,6 +213,7 @@ void join(const ContainerOptions &options, const Endpoint &member) {
     join.host = member.host;
     join.port = port_of(member);
     join.superuser_password = options.password;
+    join.wal_directory = environment("POSTGRES_INITDB_WALDIR");
     join.caller_starts = true;
     join.checks_address = false;
     run_join(join);
@@ -282,7 +270,7 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
                       "Its former host kept the configuration elsewhere. Put pg_hba.conf, pg_ident.conf and then postgresql.conf there.");
     newcomer.reset();
     if (!server.exists())
-        make_whole_server(server, options.password);
+        make_first_data(server, {options.password, options.scripts, options.settings});
     over_http.reset(); // the server answers for itself
     create(options, server);
     return true;
@@ -339,11 +327,6 @@ void apply_settings(const ContainerOptions &options, const LocalServer &server) 
         write_configuration(file, edit_settings(os::read_for_edit(file), missing));
 }
 
-std::string environment(const char *name) {
-    const char *value = std::getenv(name);
-    return value ? value : "";
-}
-
 // As initdb reads it: the first line, without its end.  Many a secret was made by "echo".
 std::string password_from_environment(const CommandLine &line) {
     constexpr std::size_t bytes_max = 65536;
@@ -360,6 +343,8 @@ std::string password_from_environment(const CommandLine &line) {
     const std::string password = lines.empty() ? "" : lines.front();
     if (password.empty() && !file.empty())
         throw Failure("the first line of \"" + file + "\" is empty", "Put the password there.", exit_misused);
+    if (password.empty() && environment("POSTGRES_HOST_AUTH_METHOD") == "trust")
+        return make_password(); // no member asks for it
     if (password.empty())
         line.misuse("no password was given (POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE)");
     return password;
@@ -388,6 +373,7 @@ int run_container(const ContainerOptions &asked) {
     const Endpoint &self = asked.hosts[asked.self];
     const Fd lock(::open((asked.directory + ".lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
     lock_volume(lock, asked.directory);
+    revert_removed_arguments(server, asked.settings);
     const bool member = was_member(server);
     const ReadSetting kept = [&](const std::string &name) { // its vote is in that name, also where the host gets another one
         return member && name == "pg_ha.node_name" ? server.setting(name) : std::nullopt;
@@ -412,6 +398,9 @@ int run_container(const ContainerOptions &asked) {
         wait_while_members_are_elsewhere(server, options.settings.at("pg_ha.advertise_address"), options.hosts);
     if (member && options.backups)
         wait_while_volume_is_stale(*options.backups, server);
+    Settings arguments = options.settings;
+    std::erase_if(arguments, [&asked](const auto &setting) { return !asked.settings.contains(setting.first); });
+    record_arguments(server, arguments);
     apply_settings(options, server);
     if (const std::string database = foreign_database_in_volume(server.directory); !database.empty())
         std::cerr << "WARNING:  the volume also has a database in \"" << database << "\", which the cluster does not use\n";
@@ -430,12 +419,14 @@ ContainerOptions parse_container(CommandLine &line) {
     line.option("hosts", "HOST[:PORT],...", hosts, "all servers, in the same order on each; the first creates the cluster (default: $PG_HA_HOSTS)");
     line.option("host", "HOST[:PORT]", self, "this server's entry in the list (default: $PG_HA_HOST, or the host name)");
     line.option("setting,c", "NAME=VALUE", assignments, "a setting of this server, written at each start; can be repeated");
+    line.option("scripts", "DIRECTORY", container.scripts, "scripts for a new, empty cluster (default: /docker-entrypoint-initdb.d)");
     line.operands("backup-option", backup_options);
     line.parse({
         .description = "pg_hactl run is the entry point of a container. If the volume is empty, it joins the\n"
                        "cluster, or creates one if all hosts are new. It then runs PostgreSQL.\n"
                        "$POSTGRES_PASSWORD, or the file named by $POSTGRES_PASSWORD_FILE, holds the password of\n"
-                       "the superuser. It must be the same on all hosts.\n\n"
+                       "the superuser. It must be the same on all hosts. The official image's other variables, such\n"
+                       "as $POSTGRES_USER and $POSTGRES_DB, apply when an empty cluster is created.\n\n"
                        "The first host passes the options after -- to pg_hactl backup setup at each start. If that\n"
                        "stanza has data, it creates no empty cluster. It restores the stanza if $PG_HA_RESTORE_TO,\n"
                        "or the file named by $PG_HA_RESTORE_TO_FILE, holds \"latest\" or a time, and otherwise waits.",
@@ -457,6 +448,8 @@ ContainerOptions parse_container(CommandLine &line) {
     container.hosts = *list;
     container.self = find_host(line, container.hosts, self.empty() ? host_name() : self);
     container.password = password_from_environment(line);
+    if (!backup_options.empty() && backup_options.front() == "postgres") // the official image's command
+        backup_options.erase(backup_options.begin());
     if (!backup_options.empty())
         container.backups = parse_container_backups(backup_options);
     return container;

@@ -25,6 +25,7 @@ struct ContainerOptions {
     std::string password;        // of the superuser, on every host
     Settings settings;           // of this server, each time it starts
     std::optional<ContainerBackups> backups;
+    std::string scripts = "/docker-entrypoint-initdb.d";
 };
 int run_container(const ContainerOptions &options); // returns only by throwing Failure
 
