@@ -18,9 +18,12 @@ RUN [ ! -d /usr/lib/postgresql ] || [ -d /usr/lib/postgresql/${PG_MAJOR} ] \
 # The same numbers as in the official image, since volumes keep them.
 RUN id postgres || { groupadd -r -g 999 postgres && useradd -r -u 999 -g postgres -d /var/lib/postgresql -s /bin/bash postgres; }
 # No server is made here, but by the first start on an empty volume.
+# Databases of the official image have the locale en_US.utf8, and may name time zones that Debian 13 has split off.
 RUN mkdir -p /etc/postgresql-common && echo 'create_main_cluster = false' >>/etc/postgresql-common/createcluster.conf \
  && apt-get update \
- && apt-get install -y --no-install-recommends --no-upgrade ca-certificates libnss-wrapper pgbackrest postgresql-${PG_MAJOR} \
+ && apt-get install -y --no-install-recommends --no-upgrade ca-certificates curl libnss-wrapper locales pgbackrest \
+    postgresql-${PG_MAJOR} xz-utils zstd $(apt-cache pkgnames tzdata-legacy) \
+ && localedef -i en_US -f UTF-8 en_US.UTF-8 && mkdir -p /docker-entrypoint-initdb.d \
  && rm -rf /var/lib/apt/lists/* && install -d -o postgres -g postgres /etc/pg_ha \
  && install -d -o postgres -g postgres -m 1777 /var/lib/postgresql/data /var/run/postgresql
 
@@ -36,10 +39,15 @@ RUN --mount=type=cache,target=/root/.cache/ccache echo ${PG_MAJOR} >debian/pgver
 
 FROM server
 ARG PG_MAJOR
+# Each word is the end of a package's name, as in postgresql-17-postgis-3.
+ARG EXTENSIONS=
+RUN [ -z "$EXTENSIONS" ] || { apt-get update \
+ && apt-get install -y --no-install-recommends $(printf "postgresql-${PG_MAJOR}-%s " $EXTENSIONS) && rm -rf /var/lib/apt/lists/*; }
 COPY --from=build /build/postgresql-${PG_MAJOR}-pg-ha_*.deb /build/pg-ha-router_*.deb /build/pg-ha-witness_*.deb /tmp/
 RUN apt-get update && apt-get install -y --no-install-recommends /tmp/*.deb && rm -rf /var/lib/apt/lists/* /tmp/*.deb
 # pgBackRest must be able to use its directories under any user ID.
 RUN install -d -m 1777 /var/spool/pgbackrest /var/log/pgbackrest
+COPY contrib/container/apply /usr/local/bin/pg_ha_apply
 COPY contrib/container/health /usr/local/bin/pg_ha_health
 COPY contrib/container/witness /usr/local/bin/pg_ha_run_witness
 COPY contrib/container/pg_hactl /usr/local/bin/

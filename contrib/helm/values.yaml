@@ -47,8 +47,31 @@ resources:
 podMetadata: {}
 # Any fields of their spec, such as nodeSelector, tolerations or securityContext. Maps merge with the chart's, and null
 # removes a key. Containers, env, ports and volumes merge by name, and volumeMounts by path. Other lists replace the
-# chart's, but its containers' args cannot change. For PostgreSQL's settings, use "pg_hactl config set".
+# chart's, but its containers' args cannot change. For PostgreSQL's settings, use "settings".
 podSpec: {}
+
+# If any of the next four values is given, even as {} or [], Jobs apply all four at each installation and upgrade.
+# A removed setting or rule is reverted. A removed role, database or extension stays.
+#
+# settings: {shared_buffers: 512MB, shared_preload_libraries: "pg_ha,pg_stat_statements"}
+# # Lines of pg_hba.conf. They come before the line that admits every role with its password.
+# hba: [hostnossl all shop all reject]
+# roles:
+#   - name: shop
+#     # An existing Secret, and its key.
+#     passwordSecret: shop-password
+#     passwordKey: password
+#     # Optional: a Secret that the chart creates, with the keys host, port, user, password, database and uri.
+#     connectionSecret: shop-database
+#     # The database in that Secret. The default is the first one that the role owns.
+#     database: shop
+# databases:
+#   - {name: shop, owner: shop, extensions: [pg_trgm]}
+
+# The pods of those Jobs.
+apply:
+  podMetadata: {}
+  podSpec: {}
 
 # A third voter without data, for "replicas: 2".
 witness:

@@ -121,6 +121,27 @@ is_deeply([ @$repaired{qw(command args)} ],
     [ [qw(pg_hactl run -c NAME=VALUE)], pod_of($plain->{'StatefulSet/db'})->{containers}[0]{args} ],
     "the manual's override of a setting keeps the chart's arguments");
 
+# -- databases, roles and settings
+
+my ($example) = PgHaCluster::read_file("$root/docs/kubernetes.md") =~ /^```yaml\n(.*?)\n```/ms;
+my $declaring = objects(($example =~ s/\n/,/gr) . ', apply: {podSpec: {nodeSelector: {a: b}}}');
+is(join(' ', grep { !$plain->{$_} } sort keys %$declaring), 'ConfigMap/db-apply Job/db-apply Job/db-apply-1 '
+        . 'Role/db-apply RoleBinding/db-apply Secret/shop-database ServiceAccount/db-apply', "the manual's example");
+is_deeply({ %$declaring{ keys %$plain } }, $plain, '... restarts no pod');
+is_deeply([ map { $declaring->{"Job/db-apply$_"}{metadata}{annotations}{'helm.sh/hook'} } '-1', '' ],
+    [ undef, 'post-install,post-upgrade,post-rollback' ], 'the first Job does not wait for the application');
+is_deeply(pod_of($declaring->{'Job/db-apply'})->{nodeSelector}, { a => 'b' }, 'the Jobs have values of their own');
+ok(objects('settings: {}')->{'Job/db-apply'}, 'an empty value still reverts the former ones');
+
+my $job = pod_of(objects(<<'END')->{'Job/db-apply'});
+settings: {a.b: "$(c) {{ d }}", work_mem: 1000000}, roles: [{name: "no", passwordSecret: a, connectionSecret: b}],
+databases: [{name: a, owner: other}, {name: "007", owner: "no"}],
+router: {writeService: {spec: {ports: [{name: postgres, port: 6000}]}}}
+END
+my ($declared) = map { $_->{value} } grep { $_->{name} eq 'PG_HA_DECLARED' } @{ $job->{containers}[0]{env} };
+like($declared, qr/\Q$_/, "the Jobs get $_") for '"a.b":"$$(c) {{ d }}"', '"work_mem":1000000}',
+    '"database":"007","name":"no"', '"host":"db-write.prod.svc","port":6000';
+
 # -- as a subchart
 
 run('sh', '-c', 'mkdir -p "$0/shop/charts" && cp -r "$1" "$0/shop/charts/pg-ha"', $dir, $chart);
@@ -133,11 +154,11 @@ is_deeply($child->{'Service/shop-db'}{spec}{selector}, { app => 'shop-db' }, "it
 ok(objects('myDb: {fullnameOverride: shop}', @parent)->{'StatefulSet/shop'}, 'it can keep the names of 1.4');
 refuses('set fullnameOverride to shop', 'myDb: {}', @parent);
 
-# -- an upgrade from 1.4, also with --reuse-values, which replaces the chart's defaults
+# -- an upgrade from 1.4 and 1.5, also with --reuse-values, which replaces the chart's defaults
 
-SKIP: {
-    skip 'needs the git history', 1 if (run('sh', '-ec', 'git -C "$0" archive 559379e4 contrib/helm | tar -xC "$1";'
-        . 'cp -r "$2" "$1/reused"; cp "$1/contrib/helm/values.yaml" "$1/reused"', $root, $dir, $chart))[0];
+SKIP: for my $release (qw(559379e4 0dd1579d)) {
+    skip 'needs the git history', 1 if (run('sh', '-ec', 'git -C "$0" archive $3 contrib/helm | tar -xC "$1";'
+        . 'cp -rT "$2" "$1/reused"; cp "$1/contrib/helm/values.yaml" "$1/reused"', $root, $dir, $chart, $release))[0];
     my $values = 'storage: {className: fast}, backups: {repository: "s3://b"}';
     my ($old, @new) = map { objects($values, 'db', $_) } "$dir/contrib/helm", $chart, "$dir/reused";
     my @fixed = qw(selector serviceName podManagementPolicy volumeClaimTemplates clusterIP ports);
@@ -145,7 +166,7 @@ SKIP: {
         my ($all) = @_;
         return { map { ($_ => $all->{$_} && [ @{ $all->{$_}{spec} }{@fixed} ]) } keys %$old };
     };
-    is_deeply($kept->($_), $kept->($old), 'names, selectors and claims are those of 1.4') for @new;
+    is_deeply($kept->($_), $kept->($old), "names, selectors and claims are those of $release") for @new;
 }
 
 # -- bad values
@@ -172,5 +193,18 @@ refuses('backups.claim must name a claim', 'backups: {repository: /mnt/backups}'
 refuses('backups.claim must be empty', 'backups: {repository: "s3://backups", claim: backups}');
 refuses('a directory below /mnt, or a bucket', "backups: {repository: '$_'}")
     for qw(backups /var/lib/postgresql/data ssh://backup1/backups);
+refuses("'/settings/work_mem'", 'settings: {work_mem: "1MB\nfsync = off"}');
+refuses("'work mem'", 'settings: {work mem: 1MB}');
+refuses("'/hba/0'", "hba: [$_]") for '"# host"', q{'host all \'};
+refuses("'passwordSecret'", 'roles: [{name: a}]');
+refuses("'/databases/0/name'", 'databases: [{name: 7, owner: a}]');
+refuses('longer than 63 bytes', 'databases: [{name: ' . "\xC3\xA4" x 32 . ', owner: a}]');
+refuses('"a" twice', 'databases: [{name: a, owner: a}, {name: a, owner: b}]');
+refuses('the cluster itself needs', "roles: [{name: $_, passwordSecret: a}]") for qw(postgres ha_replicator);
+refuses('needs "database"', 'roles: [{name: a, passwordSecret: a, connectionSecret: b}]');
+refuses('no other value may name it', "roles: [{name: a, database: a, passwordSecret: a, connectionSecret: $_}]")
+    for qw(a db db-keys);
+refuses('router.replicas must not be 0',
+    'router: {replicas: 0}, roles: [{name: a, database: a, passwordSecret: a, connectionSecret: b}]');
 refuses("the release's name", '', $_, $chart) for '1db', 'my.db', 'a' x 41;
 done_testing();

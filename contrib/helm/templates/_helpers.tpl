@@ -54,7 +54,7 @@ their items. Mounts merge by their paths, because a volume can have several. Any
   {{- $present := get $into $key -}}
   {{- if and $present (eq $key "args") -}}
     {{- fail (printf "podSpec cannot replace the args of the container %s, which set up TLS and any backups. %s"
-        $into.name "Use \"pg_hactl config set\", backups.options or router.options.") -}}
+        $into.name "Use settings, backups.options or router.options.") -}}
   {{- else if kindIs "invalid" $value -}}
     {{- $_ := unset $into $key -}}
   {{- else if and (kindIs "map" $value) (kindIs "map" $present) -}}

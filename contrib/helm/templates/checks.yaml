@@ -16,7 +16,27 @@ Refuses the values that values.schema.json cannot judge or explain. It creates n
       (printf "To keep a cluster that the chart of 1.4 has installed, set fullnameOverride to %s." .Release.Name)) -}}
 {{- end -}}
 
-{{- range list .Values .Values.router .Values.witness -}}
+{{- /* "helm template" cannot see that nameOverride would replace the servers of 1.4, which have no such label. */ -}}
+{{- $former := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+{{- if and .Values.nameOverride (not .Values.fullnameOverride) (contains "PG_HA_HOSTS" (toJson $former))
+    (not (dig "metadata" "labels" "app.kubernetes.io/name" "" $former)) -}}
+  {{- fail (printf "nameOverride would replace the cluster %s by an empty one. To keep it, set fullnameOverride to %s."
+      .Release.Name .Release.Name) -}}
+{{- end -}}
+
+{{- range $kind := list "roles" "databases" -}}
+  {{- $seen := dict -}}
+  {{- range get $.Values $kind | default list -}}
+    {{- if hasKey $seen .name }}{{ fail (printf "%s has %q twice" $kind .name) }}{{ end -}}
+    {{- if gt (len .name) 63 }}{{ fail (printf "%s has %q, which is longer than 63 bytes" $kind .name) }}{{ end -}}
+    {{- if has .name (eq $kind "roles" | ternary (list "postgres" "ha_replicator") (list "postgres" "template0")) -}}
+      {{- fail (printf "%s has %q, which the cluster itself needs. Choose another name." $kind .name) -}}
+    {{- end -}}
+    {{- $_ := set $seen .name true -}}
+  {{- end -}}
+{{- end -}}
+
+{{- range list .Values .Values.router .Values.witness .Values.apply -}}
   {{- range $label, $_ := ((. | default dict).podMetadata).labels -}}
     {{- if has $label (list "app" "app.kubernetes.io/component") -}}
       {{- fail (printf "podMetadata cannot change the label %s, by which the chart selects its pods" $label) -}}
