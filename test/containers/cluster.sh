@@ -52,7 +52,7 @@ import_images() {
     daemon import containerd --config import.toml --root "$work/images" --state /run/import --address /run/import.sock
     wait_for 60 "containerd starts" test -S /run/import.sock
     for archive in "$dir"/archives/*; do run_logged ctr "${ctr[@]}" images import "$archive"; done
-    archive=$("${ctr[@]}" images list -q | grep "/$image\$")
+    archive=$("${ctr[@]}" images list -q | grep "/library/$image\$")
     run_logged ctr "${ctr[@]}" images tag "$archive" "$archive-next"
     kill "${daemons[-1]}"
     wait "${daemons[-1]}"
@@ -120,7 +120,7 @@ cluster.local {
 }
 END
     daemon coredns coredns -conf Corefile
-    say 'nameserver 10.200.0.1' 'search default.svc.cluster.local' >resolv.conf
+    say 'nameserver 10.200.0.1' 'search default.svc.cluster.local cluster.local' 'options ndots:5' >resolv.conf
     mount --bind resolv.conf /etc/resolv.conf
 }
 

@@ -5,25 +5,12 @@
 # Docker Compose runs the unchanged Compose file on podman: the manual's commands, a failover under a writing client,
 # pg_hactl inside the containers, and a restart of everything.
 
-# shellcheck source=test/containers/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+# shellcheck source=test/containers/engine.sh
+source "$(dirname "${BASH_SOURCE[0]}")/engine.sh"
 
-export DOCKER_HOST=unix:///run/pg_ha-podman.sock PG_MAJOR=$major
-program=$(find "$dir/tools" -name docker-compose ! -type d -print -quit)
-compose() { run_logged compose timeout 600 "$program" -f contrib/container/compose.yaml "$@" </dev/null; }
-docker() { [ "$1" = compose ] && "$program" "${@:2}"; }
-export program
-export -f docker
+export COMPOSE_FILE=contrib/container/compose.yaml
 container() { echo "container-$1-1"; }
 client=(psql postgresql://postgres@localhost:6432/postgres)
-
-# Without systemd, podman has no timer for them.
-run_health_checks() {
-    local id
-    while sleep 5; do
-        for id in $(podman ps -q --filter health=starting); do podman healthcheck run "$id" || true; done
-    done
-}
 
 # ctl MEMBER STATUS PATTERN ARGUMENT...
 ctl() {
@@ -39,9 +26,6 @@ whole() { wait_for 180 "the cluster is healthy $1" is_healthy "$(container db1)"
 mkdir contrib
 cp -r "$root/contrib/container" contrib/
 PGPASSWORD='a password'
-daemon podman podman system service --time 0 "$DOCKER_HOST"
-daemon health run_health_checks
-wait_for 30 "podman listens" test -S "${DOCKER_HOST#unix://}"
 
 begun=$SECONDS
 run_printed Containers

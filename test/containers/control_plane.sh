@@ -19,7 +19,7 @@ start_control_plane() {
         --advertise-address=10.200.0.1 --token-auth-file=tokens.csv --service-account-key-file=accounts.key \
         --service-account-signing-key-file=accounts.key --service-account-issuer=test \
         --service-cluster-ip-range=10.96.0.0/24 --kubelet-preferred-address-types=InternalIP \
-        --feature-gates=PodTopologyLabelsAdmission=true
+        --feature-gates=PodTopologyLabelsAdmission=true --authorization-mode=RBAC
     {
         kubectl config set-cluster test --server=https://10.200.0.1:6443 --certificate-authority=certs/apiserver.crt
         kubectl config set-credentials admin --token="$token"
@@ -29,7 +29,7 @@ start_control_plane() {
     wait_for 180 "the API server is ready" kubectl get --raw /readyz
     daemon kube-controller-manager kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-elect=false \
         --secure-port=0 --flex-volume-plugin-dir="$work/plugins" \
-        --controllers="$1"
+        --root-ca-file=certs/apiserver.crt --controllers="$1"
     wait_for 120 "the controllers run" kubectl get serviceaccount default
     kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted >/dev/null
 }

@@ -23,16 +23,6 @@ delete_primary() {
     has_other_primary "$old" || bad "another pod is the primary"
 }
 
-has_restarted() { [ "$(field "pod/$1" '.status.containerStatuses[0].restartCount')" -gt 0 ]; }
-kill_primary() {
-    local old
-    old=$(primary_pod)
-    # The command may end with its container.
-    # shellcheck disable=SC2016
-    in_pod "$old" sh -c 'kill -KILL $(head -n 1 "$PGDATA/postmaster.pid")' 2>/dev/null || true
-    wait_for 120 "the kubelet restarts the container" has_restarted "$old"
-}
-
 # update NUMBER LABEL: runs that block of the manual, whose new image is this one under another tag.
 update() {
     quietly bash -ec "$(printed 'Updating the image' "$1" | sed "s/NEW_IMAGE/$image-next/")"

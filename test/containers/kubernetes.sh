@@ -27,6 +27,28 @@ apply_manifest() {
     kubectl get pods,secrets,configmaps,services -o json >objects.json
 }
 
+upgrade_shop() { helm upgrade --install shop ./shop -n shop --create-namespace "$@" >"$dir/step.log" 2>&1; }
+shop_servers() { kubectl get statefulsets -n shop -o 'jsonpath={.items[*].metadata.uid}'; }
+
+upgrade_subchart_of_1_4() {
+    local before values
+    mkdir -p shop/charts
+    say '{apiVersion: v2, name: shop, version: 1.0.0}' >shop/Chart.yaml
+    git -C "$root" archive --prefix=pg-ha/ 559379e4:contrib/helm | tar -xC shop/charts
+    upgrade_shop || bad "the subchart of 1.4 installs: $(cat "$dir/step.log")"
+    before=$(shop_servers)
+    rm -r shop/charts/pg-ha
+    cp -r "$root/contrib/helm" shop/charts/pg-ha
+    for values in pg-ha.replicas=3 pg-ha.nameOverride=db; do
+        if upgrade_shop --set $values || ! grep -q 'set fullnameOverride to shop' "$dir/step.log"; then
+            bad "the upgrade of a subchart with only $values is refused"
+        fi
+    done
+    upgrade_shop --set pg-ha.fullnameOverride=shop || bad "the subchart upgrades: $(cat "$dir/step.log")"
+    [ "$(shop_servers)" = "$before" ] || bad "the subchart keeps its servers"
+    good "a subchart of 1.4 upgrades with fullnameOverride, and never gets other servers without it"
+}
+
 # query POD FILTER: $pod is its specification, and the input is its container.
 query() {
     jq -r --arg name "$1" --arg work "$work" '.items as $all |
@@ -93,6 +115,7 @@ listens() { (exec 3<>"/dev/tcp/$(address_of "$1")/6433"); }
 "$root/scripts/kubernetes-manifest" | diff -u "$manifest" - || bad "the manifest is what the chart gives"
 start_control_plane statefulset,deployment,replicaset,serviceaccount
 apply_manifest
+upgrade_subchart_of_1_4
 mapfile -t routers < <(kubectl get pods -l app=db-router -o name | cut -d / -f 2)
 { kill -KILL "${daemons[@]}" && wait; } 2>/dev/null # the control plane has done its part
 daemons=()

@@ -28,6 +28,16 @@ spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
 END
 }
 
+has_restarted() { [ "$(field "pod/$1" '.status.containerStatuses[0].restartCount')" -gt 0 ]; }
+kill_primary() {
+    local old
+    old=$(primary_pod)
+    # The command may end with its container.
+    # shellcheck disable=SC2016
+    in_pod "$old" sh -c 'kill -KILL $(head -n 1 "$PGDATA/postmaster.pid")' 2>/dev/null || true
+    wait_for 120 "the kubelet restarts the container" has_restarted "$old"
+}
+
 # drain POD: drains its node.
 drain() {
     local node

@@ -65,7 +65,10 @@ start_nodes
 
 PGPASSWORD='a password'
 run_printed Installing 1
-quietly helm install db "$dir/old/contrib/helm" --set image=pg_ha:old,router.poolMode=transaction --wait --timeout 10m
+# Release 1.5 ignores this variable, so the upgrade must too.
+say 'podSpec: {containers: [{name: postgres, env: [{name: POSTGRES_USER, value: shop}]}]}' >values.yaml
+quietly helm install db "$dir/old/contrib/helm" -f values.yaml --set image=pg_ha:old,router.poolMode=transaction \
+    --wait --timeout 10m
 wait_for 120 "the cluster is healthy" is_whole 3
 start_clients
 good "the last chart runs $(in_pod db-0 pg_hactl --version)"
@@ -75,6 +78,7 @@ issue first
 # Each of the four sessions may move to the other old router first.
 step "upgrade of the chart and the image" 3 8 upgrade_release
 [ "$(identities)" = "$before" ] || bad "the objects and claims are the same"
+is_true through_service "SELECT to_regrole('shop') IS NULL" || bad "existing data gets no role"
 has_three_zones || bad "the members know their three zones"
 good "the same objects run $(in_pod db-0 pg_hactl --version), in three zones"
 
