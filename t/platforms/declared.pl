@@ -94,6 +94,10 @@ for my $case (
 is(state_of_cluster(), $before, 'none of that has changed the configuration, a password or a server');
 like(apply({ settings => { %{ $values{settings} }, log_statement => 'all' } }), qr/\A1 .*overridden/s,
     'it fails if an argument overrides a setting');
+$cluster->must_run('mkdir', '-p', map { $cluster->data($_) . '/log/taken' } $cluster->names);
+like(apply({ settings => { %{ $values{settings} }, logging_collector => 'on', log_filename => 'taken' } }),
+    qr/\A1 .*did not start with the new settings.*rolled back/s, 'it fails if a server does not start with a setting');
+$cluster->wait_whole;
 
 # -- changed and removed values
 
