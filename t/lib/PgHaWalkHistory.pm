@@ -109,7 +109,7 @@ my %traits = (
 my $make_standby = <<'END';
 rule 'host all analyst all scram-sha-256'; echo 'temp_buffers = 64MB' >conf.d/warehouse.conf
 systemctl stop $unit; rm -r $data
-as_postgres pg_basebackup -h db1 -U copier -D $data -R -c fast --no-sync -C -S reports
+as_postgres /usr/lib/postgresql/$major/bin/pg_basebackup -h db1 -U copier -D $data -R -c fast --no-sync -C -S reports
 systemctl start $unit
 END
 
