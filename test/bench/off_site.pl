@@ -157,6 +157,6 @@ for my $count (@processes) {
 $cluster->must('london', qw(backup setup --second --off));
 $cluster->must('london', qw(backup setup --replace --repository s3://offsite/first --s3-endpoint), $s3->endpoint,
     '--secrets', "$dir/secrets", qw(-o repo1-storage-verify-tls=n));
-$cluster->delay_one_way('clients', 'storage', $milliseconds);
+$cluster->delay_one_way('london', 'storage', $milliseconds);
 print_archiving_rate("S3 with a round trip of $milliseconds ms");
 done_testing();
