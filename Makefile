@@ -5,8 +5,8 @@ BUILD      ?= build
 # One name for each file, or what depends on it is not seen.
 override BUILD := $(subst ^,,$(subst ^$(CURDIR)/,,^$(BUILD)))
 EXTENSION   = pg_ha
-DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql pg_ha--1.2--1.3.sql pg_ha--1.3--1.4.sql pg_ha--1.4--1.5.sql pg_ha--1.5--1.6.sql
-DATA_built  = pg_ha--1.0.sql pg_ha--1.0--1.1.sql pg_ha--1.0--1.2.sql pg_ha--1.2.sql
+DATA        = $(patsubst %,extension/pg_ha--%.sql,1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6)
+DATA_built  = $(patsubst %,extension/pg_ha--%.sql,1.0 1.0--1.1 1.0--1.2 1.2)
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
 SERVER      = $(wildcard src/server/*.cpp src/server/*/*.cpp src/server/routed/*/*.cpp)
@@ -55,19 +55,19 @@ uninstall: uninstall-programs
 uninstall-programs:
 	rm -f $(addprefix '$(DESTDIR)$(bindir)'/,$(notdir $(SCRIPTS_built)))
 
-pg_ha--1.0.sql: test/releases/1.0/interface.sql
+extension/pg_ha--1.0.sql: test/releases/1.0/interface.sql
 	cp $< $@
 
-pg_ha--1.0--1.1.sql: %: %.in pg_ha--1.1.sql
-	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '/^.echo/d' pg_ha--1.1.sql | sed -e '/^INTERFACE$$/{r /dev/stdin' -e 'd}' $< >$@
+extension/pg_ha--1.0--1.1.sql: %: %.in extension/pg_ha--1.1.sql
+	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '/^.echo/d' extension/pg_ha--1.1.sql | sed -e '/^INTERFACE$$/{r /dev/stdin' -e 'd}' $< >$@
 
 # The SQL up to 1.2 is frozen.  Later versions have only an update script, which PostgreSQL runs after pg_ha--1.2.sql.
-pg_ha--1.2.sql: pg_ha--1.1.sql pg_ha--1.1--1.2.sql
-	{ cat $<; echo; sed '/^.echo/d' pg_ha--1.1--1.2.sql; } >$@
+extension/pg_ha--1.2.sql: extension/pg_ha--1.1.sql extension/pg_ha--1.1--1.2.sql
+	{ cat $<; echo; sed '/^.echo/d' extension/pg_ha--1.1--1.2.sql; } >$@
 
-pg_ha--1.0--1.2.sql: %: %.in pg_ha--1.1.sql pg_ha--1.1--1.2.sql
-	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '1,/^.echo/d' -e '/^-- -+ privileges/,$$d' pg_ha--1.1.sql | \
+extension/pg_ha--1.0--1.2.sql: %: %.in extension/pg_ha--1.1.sql extension/pg_ha--1.1--1.2.sql
+	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '1,/^.echo/d' -e '/^-- -+ privileges/,$$d' extension/pg_ha--1.1.sql | \
 		sed -e '/^INTERFACE$$/{r /dev/stdin' -e 'd}' $< >$@
-	{ echo; sed '/^.echo/d' pg_ha--1.1--1.2.sql; } >>$@
+	{ echo; sed '/^.echo/d' extension/pg_ha--1.1--1.2.sql; } >>$@
 
 include dev.mk

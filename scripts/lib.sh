@@ -506,7 +506,7 @@ copy_build() {
     local program
     cp "$1" "$stage$lib/"
     cp "$build/pg_ha_rejoin" "$stage$pg_bindir/"
-    cp "$root/pg_ha.control" "$root"/pg_ha--*.sql "$stage$share/extension/"
+    cp "$root/pg_ha.control" "$root"/extension/*.sql "$stage$share/extension/"
     for program in pg_ha_webhook pg_hactl pg_ha_router; do
         if [ -x "$build/$program" ]; then cp "$build/$program" "$stage$pg_bindir/"; fi
     done
