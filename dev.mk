@@ -23,7 +23,7 @@ $(shlib): $(ARCHIVES)
 $(OBJS): | archives
 -include $(OBJS:.o=.d)
 
-# It prints a count as Ninja does, which scripts/lib.sh shows as the progress.
+# It prints a count as Ninja does, which scripts/lib/lib.sh shows as the progress.
 define compile_counted
 @mkdir -p $(@D)
 @echo '[$(eval COMPILED += $@)$(words $(COMPILED))/$(words $(OBJS))] $@'

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# How scripts/run-tap judges a file, which files it repeats, and what the last lines of a run report.
+# How scripts/lib/run-tap judges a file, which files it repeats, and what the last lines of a run report.
 use strict;
 use warnings;
 use FindBin;

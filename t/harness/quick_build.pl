@@ -48,7 +48,7 @@ is(configuration_of('test'), $of_demo, 'the basic tier shares it');
 like(configuration_of($_), qr/-B \Q$usual\E (?!.*Quick)/, "scripts/$_ does not")
     for 'test --optimized', 'test --only build';
 
-like(shell('. scripts/lib.sh; configure "$build"; use_quick_build; configure "$build"'), qr/\A0 /,
+like(shell('. scripts/lib/lib.sh; configure "$build"; use_quick_build; configure "$build"'), qr/\A0 /,
     'both builds are configured');
 
 # -- the unoptimized build writes only to its directory

@@ -88,7 +88,8 @@ is_deeply([ grep { !$file_of{$_} } @commands ], ['upgrade'], 'so has each comman
 # -- --changed
 sub subjects_of {
     my (@paths) = @_;
-    return join ' ', lines_of('bash', '-c', '. scripts/lib.sh; . scripts/selection.sh; subjects_of "$@"', '-', @paths);
+    my $script = '. scripts/lib/lib.sh; . scripts/lib/selection.sh; subjects_of "$@"';
+    return join ' ', lines_of('bash', '-c', $script, '-', @paths);
 }
 is(subjects_of('src/witness/main.cpp'), 'unit:witness witness', 'a source file selects its unit tests and its folder');
 is(subjects_of(map {"t/failover/$_.pl"} qw(killed removed)), 'failover/killed.pl', 'a test selects itself');
@@ -119,7 +120,7 @@ is_deeply([ grep {/upgrade/} @for_upgrade ], [qw(step:upgrade upgrade:refusals u
 
 # -- continuous integration. This function takes the place of git, which counts the commits.
 my @taken = lines_of('bash', '-c', <<'END');
-. scripts/lib.sh; . scripts/selection.sh
+. scripts/lib/lib.sh; . scripts/lib/selection.sh
 git() { echo "$commit"; }
 for ((commit = 100; commit < 120; commit++)); do scenes_in_turn; done
 END

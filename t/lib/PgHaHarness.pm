@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Runs scripts/run-tap and the final report as scripts/test does, for the tests of the harness itself.
+# Runs scripts/lib/run-tap and the final report as scripts/test does, for the tests of the harness itself.
 package PgHaHarness;
 
 use strict;
@@ -48,11 +48,11 @@ sub runs_of {
     return -s "$self->{dir}/cases/$name.pl.runs" || 0;
 }
 
-# Returns the exit status of scripts/run-tap, that of the report, and the report.
+# Returns the exit status of scripts/lib/run-tap, that of the report, and the report.
 sub run {
     my ($self, @arguments) = @_;
     my $script = <<'END';
-source "$0/scripts/lib.sh"
+source "$0/scripts/lib/lib.sh"
 logs=$1 outcomes=$1/results pg_version=15 status=0
 start_results
 run_tap 15 "${@:2}" >&2 || status=$?

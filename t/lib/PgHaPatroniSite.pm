@@ -2,7 +2,7 @@
 #
 # A site as Debian's packages make it. db1 to db3 run Patroni with synchronous_mode_strict, vip-manager and pgBackRest.
 # db3 has the tags nofailover and noloadbalance. db4 runs etcd, HAProxy, PgBouncer and a logical subscriber.
-# `use PgHaHost` first. PG_HA_PATRONIS is the directory in which scripts/lib.sh has unpacked the packages.
+# `use PgHaHost` first. PG_HA_PATRONIS is the directory in which scripts/lib/lib.sh has unpacked the packages.
 package PgHaPatroniSite;
 
 use strict;

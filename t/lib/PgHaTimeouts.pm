@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# One factor for the timeouts after which a test gives up waiting. scripts/run-tap measures it, and passes it on in
+# One factor for the timeouts after which a test gives up waiting. scripts/lib/run-tap measures it, and passes it on in
 # PG_HA_TIMEOUT_FACTOR. It must never apply to a setting of a server, or to a duration that a test asserts.
 package PgHaTimeouts;
 

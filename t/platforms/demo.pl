@@ -73,7 +73,7 @@ is_deeply([ grep {-e} map {"$dir/build/$_"} qw(build.ninja quick) ], [], 'nothin
 
 ($status, $output) = run_script(<<'END');
 mount -t overlay overlay -o "lowerdir=$dir/server/usr:/usr" /usr
-BUILD=$PG_HA_BUILD source "$tree/scripts/lib.sh"
+BUILD=$PG_HA_BUILD source "$tree/scripts/lib/lib.sh"
 pg_version=$major pg_bindir=/usr/lib/postgresql/$major/bin
 stage_postgres "$dir/beside" "$dir/server/usr/lib/postgresql/$major/lib/pg_ha.so"
 END

@@ -59,7 +59,7 @@ plan skip_all => 'this test needs git, gpg, apt, dpkg-dev, openssl and python3'
 
 my @versioned = qw(src/core/version.hpp src/server/shared/compat.hpp Makefile debian/changelog rpm/pg_ha.spec
     META.json contrib/helm/Chart.yaml contrib/helm/values.yaml contrib/container/kubernetes.yaml);
-must("mkdir tree; cd $root; cp --parents pg_ha.control @versioned scripts/lib.sh scripts/release "
+must("mkdir tree; cd $root; cp --parents pg_ha.control @versioned scripts/lib/lib.sh scripts/release "
         . "scripts/check-version scripts/publish test/packages/checks.sh $dir/tree");
 PgHaCluster::write_file("$dir/tree/debian/control", <<'END');
 Source: pg-ha

@@ -4,8 +4,8 @@
 #
 # Prepares the namespaces of one step of scripts/check-containers, and removes its containers at the end.
 
-# shellcheck source=scripts/lib.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/lib.sh"
+# shellcheck source=scripts/lib/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/lib/lib.sh"
 # shellcheck source=test/packages/checks.sh
 source "$root/test/packages/checks.sh"
 

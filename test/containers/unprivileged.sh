@@ -28,7 +28,7 @@ has_user_namespace() { [ "$(readlink "/proc/$1/ns/user")" != "$(readlink /proc/s
 make_home() {
     rm -rf "$1"
     mkdir -p "$1/tree/build/log"
-    (cd "$root" && cp -r --parents scripts/lib.sh test/{containers,packages} contrib docs/*.md "$1/tree")
+    (cd "$root" && cp -r --parents scripts/lib/lib.sh test/{containers,packages} contrib docs/*.md "$1/tree")
     ln -s "$dir"/{tools,containerd,archives,old} "$1"
     chown -hR $first_id:$first_id "$1"
 }

@@ -5,7 +5,7 @@
 # a log, and the next call goes on from there, on whatever machine.  Must never count a seed twice, nor hide on which code it ran.
 # Started by scripts/soak sim, with the number of seeds, the number of threads and the log.
 
-source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/lib.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/lib/lib.sh"
 
 block=10000
 wanted=$1

@@ -9,7 +9,7 @@
 set -euo pipefail
 
 # shellcheck disable=SC2034  # the scripts that source this use these
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 conda=                 # the major version that comes from conda-forge, if it does
 pg_origin=             # where the chosen PostgreSQL comes from, if not from this system: conda-forge, or a release of Debian
 tools=/opt/pg_ha-tools # what root has unpacked from other releases of Debian; the servers' user can read it
@@ -443,12 +443,12 @@ record() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:-}" >>"$outcomes"; }
 # record_skips LOG: a check that cannot run prints "NAME skipped: REASON".
 record_skips() { sed -nE 's/^(.+) skipped: (.+)/skipped\t\1\t\2/p' "$1" >>"$outcomes"; }
 
-# run_tap NAME ARGUMENT...: scripts/run-tap, with its logs in the directory tap-NAME.
+# run_tap NAME ARGUMENT...: scripts/lib/run-tap, with its logs in the directory tap-NAME.
 # It also records the programs under test, for the table of scripts/versions.
 run_tap() {
     record program PostgreSQL "$("$pg_bindir/postgres" --version | cut -d ' ' -f 3-)${conda:+ (conda-forge)}"
     record program pgBackRest "$(pgbackrest version 2>/dev/null | cut -d ' ' -f 2)"
-    "$root/scripts/run-tap" --logs "$logs/tap-$1" --results "$outcomes" --label "on PostgreSQL $pg_version" "${@:2}"
+    "$root/scripts/lib/run-tap" --logs "$logs/tap-$1" --results "$outcomes" --label "on PostgreSQL $pg_version" "${@:2}"
 }
 
 # report_results [REMARK]: prints the skips by reason, each flaky or failed test, and the counts with the remark.  A flaky
