@@ -24,6 +24,8 @@
 # The first two rules compare with a control, which is another cluster in the same state. A control runs only if its
 # result could break the rule, and only until that is decided. After an outage of 25 s, the judge repairs the fault and
 # compares the rows. So it demands no failover where kill -9 takes more than 15 s.
+#
+# The disks are in memory, and the clients use no router. A finding keeps what the clients saw in events.log.
 package PgHaGrayJudge;
 
 use strict;

@@ -2,6 +2,9 @@
 #
 # Runs the cases of PgHaContention.pm and PgHaIsolation.pm under transaction replay, behind one router with a pool and
 # one without. All cases of a round share one change of the primary. A case that its judge rejects is shrunk.
+#
+# It leaves out the isolation tests with advisory locks, LOCK, VACUUM, roles, timeouts or sequences. No case has a
+# commit in flight; t/router/outcomes.pl covers that.
 package PgHaHistories;
 
 use strict;

@@ -3,6 +3,7 @@
 # The judge of session state. Each script of PgHaStateScript.pm runs through a pool with one backend, and on direct
 # connections to a server without pg_ha. Every answer must be equal. After each step, so must the role, all of
 # pg_settings and the custom settings of every client. A script that differs is shrunk before it is reported.
+# A backend that exits with an error is a finding too, because a pool that shares nothing leaks nothing.
 package PgHaStateJudge;
 
 use strict;

@@ -18,6 +18,9 @@
 #   setting_fails, file_not_named                     after leave
 #
 # A cluster is in order if it is healthy, or if its only problem is that it has too few members for a failover.
+#
+# A walk has no router, no tablespace and only a shared directory as its repository. A script takes the place of ssh,
+# and a host that loses power keeps what it has written but not flushed. commands.log has each command with its output.
 package PgHaWalkJudge;
 
 use strict;

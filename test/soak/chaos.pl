@@ -3,6 +3,7 @@
 # Faults drawn at random, over one another, against real servers under the independent ledger.  Storms of about
 # twenty seconds; after each everything is mended, and the cluster has to come home by itself: one primary, everybody
 # streams, all vote, everything acknowledged is there, no process is left over.
+# It also fails on a PANIC, a broken invariant, a lost prepared transaction, or members that differ.
 #
 # Started by scripts/soak chaos.  The seed gives the schedule; what the servers make of it is theirs.  Prints a line per
 # fault, what it found, and after each phase the result so far as a JSON line, also to the end of a file: so a run that is cut
