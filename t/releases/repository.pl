@@ -170,6 +170,7 @@ for name in pg-ha-test postgresql-15-pg-ha postgresql-16-pg-ha; do
     dpkg-deb -b \$2.tree \$2
 done
 END
+    manual => 'if echo "$0" | grep -e "${FAILING:-^$}"; then exit 1; fi; mkdir $1; echo page >$1/index.html',
     map { ($_ => 'if echo "$0 $*" | grep -e "${FAILING:-^$}"; then exit 1; fi') } qw(check-packages check-containers));
 PgHaCluster::write_file("$dir/tree/scripts/$_", "#!/bin/sh -e\n$stand_ins{$_}\n") for keys %stand_ins;
 commit('chmod +x scripts/*');
@@ -177,12 +178,13 @@ my ($tag, $publish) = map { $_->{text} } PgHaManual::commands_of('docs/publishin
 $publish = "KEY=ops\@example.com URL=https://127.0.0.1:$port/site; tree/$publish --dir scratch" =~ s{/srv/}{www/}r;
 refused($publish, qr/git tag v$version/, 'only a tagged commit is published');
 must("cd tree; $tag");
-for my $check ('published 16 .*trixie', 'check-containers --postgres 17') {
+for my $check ('published 16 .*trixie', 'check-containers --postgres 17', 'manual') {
     refused("export FAILING='$check'; $publish", qr/$check.*nothing was published/s, "a failure of $check ends it");
     is(must('ls -A www'), "pg_ha\n", 'it leaves no file');
 }
 must($publish);
 is((shell(download("www/site/$_")))[0], 0, "apt accepts the repository for $_") for qw(bookworm trixie);
+ok(-e "$dir/www/site/manual/index.html", 'the manual is published too');
 my $verify = join '; ', map { $_->{text} } PgHaManual::commands_of('docs/publishing.md', 'Verifying a download');
 is(must("cd www/site; ($verify) 2>/dev/null | sed 's/: OK//' | sort"),
     must(q{find www/site -type f -printf '%P\n' | grep -v ^SHA256SUMS | sort}), 'each file has a signed checksum');
