@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The course of a test case in t/gray, under a writing client. Each case prints one row of the table in
-# docs/benchmarks.md. The times in that row are measurements; no test depends on them.
+# The course of a test case in t/gray, under a writing client. Each case prints one row of a table. The
+# times in that row are measurements; no test depends on them.
 package PgHaGrayCase;
 
 use strict;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# JSON lines of failover.pl, on standard input, to the tables of docs/benchmarks.md in Markdown.
+# JSON lines of failover.pl, on standard input, to tables in Markdown.
 use strict;
 use warnings;
 use JSON::PP;

@@ -3,7 +3,7 @@
 // How long should a silent primary be waited for?  Years of stalls, drawn for some kinds of hosts, go through the rule of src/core and
 // through others.  Who waits for long pays when a host is dead; who does not pays with a failover for each stall.
 //
-// The kinds are assumed; or each argument names a file of scripts/record-stalls.  Prints a table of docs/benchmarks.md.  Ends with
+// The kinds are assumed; or each argument names a file of scripts/record-stalls.  Prints a table.  Ends with
 // status 1 if the rule of src/core costs over 1 % more than always 2 s.
 #include "core/lease.hpp"
 #include "sim/random.hpp"
