@@ -170,7 +170,7 @@ for name in pg-ha-test postgresql-15-pg-ha postgresql-16-pg-ha; do
     dpkg-deb -b \$2.tree \$2
 done
 END
-    manual => 'if echo "$0" | grep -e "${FAILING:-^$}"; then exit 1; fi; mkdir $1; echo page >$1/index.html',
+    manual => 'if echo "$0" | grep -e "${FAILING:-^$}" >&2; then exit 1; fi; mkdir $1; echo page >$1/index.html',
     map { ($_ => 'if echo "$0 $*" | grep -e "${FAILING:-^$}"; then exit 1; fi') } qw(check-packages check-containers));
 PgHaCluster::write_file("$dir/tree/scripts/$_", "#!/bin/sh -e\n$stand_ins{$_}\n") for keys %stand_ins;
 commit('chmod +x scripts/*');
