@@ -136,8 +136,10 @@ for my $case ([ 'without a key', $keyless, '127.0.0.1' ], [ 'with a key', $keyed
     my $before = () = banned_by($keyless);
     PgHaWire->new($keyless->port, user => qq{"\nlogin refused: host=$far port=1 sqlstate=28P01 user=}, password => 'x');
     PgHaWire->new($keyless->port, user => 'trusted', database => 'missing');
+    # The router answers the client before it writes the line.
+    $cluster->until_true(10, 'any other refusal is logged too',
+        sub { $keyless->log_text =~ /sqlstate=3D000 user="trusted" database="missing"/ });
     is_deeply([ splice @{ [ banned_by($keyless) ] }, $before ], ['127.0.0.1'], 'the name of a role names no address');
-    like($keyless->log_text, qr/sqlstate=3D000 user="trusted" database="missing"/, 'any other refusal is logged too');
 }
 
 # -- a name that is not UTF-8

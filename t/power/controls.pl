@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
+use List::Util qw(any);
 use PgHaPower;
 use Test::More;
 
@@ -33,7 +34,9 @@ for my $name ($cluster->names) {
     $cluster->sql($name, 'CREATE TABLE commits (n int)');
     is(survivors($name, 'on', 'cut_power'), 500, "$type: with fsync, a power loss keeps all commits");
     is(survivors($name, 'off', 'kill_everything'), 500, "$type: kill -9 keeps them even without fsync");
-    cmp_ok(survivors($name, 'off', 'cut_power'), '<', 500, "$type: without fsync, a power loss does not");
+
+    # The kernel may write the pages back before the cut, for example when any other program calls sync().
+    ok((any { survivors($name, 'off', 'cut_power') < 500 } 1 .. 3), "$type: without fsync, a power loss does not");
 }
 
 my ($status, undef, $error) = $cluster->stop_file_system($cluster->mount_point('london'), $cluster->image('paris'));

@@ -36,9 +36,16 @@ my $end_scanner = "SELECT pg_terminate_backend(pid, 10000) FROM $scanner";
 
 # ---- a scan that holds a snapshot and locks, because it waits for another lock ----
 
+# Returns the process ID of the scanner.
 sub wait_for_blocked_scan {
-    my $query = "SELECT count(*) FROM $scanner AND wait_event_type = 'Lock' AND backend_xmin IS NOT NULL";
-    return $cluster->poll('paris', $query, 1, 'the scanner of paris waits in its transaction', 60);
+    my $query = "SELECT pid FROM $scanner AND wait_event_type = 'Lock' AND backend_xmin IS NOT NULL";
+    return $cluster->poll('paris', $query, qr/./, 'the scanner of paris waits in its transaction', 60);
+}
+
+# Other scans give way too, whenever they meet the replay of a lock.
+sub gave_way {
+    my ($pid) = @_;
+    return ok(scalar($cluster->log_text('paris') =~ /\[$pid\] .*terminating background worker/), 'it gave way');
 }
 
 $cluster->sql('london', 'CREATE DATABASE shop');
@@ -47,15 +54,15 @@ replays('paris has the database');
 psql('paris', 'shop', 'SELECT 1');    # the first session of a database opens every catalog
 psql('london', 'shop', q{BEGIN; DELETE FROM orders; PREPARE TRANSACTION 'deletion'},
     q{BEGIN; LOCK pg_ts_template; PREPARE TRANSACTION 'lock'}, 'CREATE TABLE causes_a_scan ()');
-wait_for_blocked_scan();
+my $blocked = wait_for_blocked_scan();
 psql('london', 'shop', q{COMMIT PREPARED 'deletion'}, $end_scanner, 'VACUUM orders');
 replays('the removal of rows that its snapshot sees is replayed');
+gave_way($blocked);
 
-wait_for_blocked_scan();
+$blocked = wait_for_blocked_scan();
 psql('london', 'shop', "BEGIN; $end_scanner; LOCK pg_ts_dict; COMMIT");
 replays('a lock on the catalog that it reads is replayed');
-is(scalar(() = $cluster->log_text('paris') =~ /terminating background worker "pg_ha scanner"/g), 2,
-    'it gave way twice');
+gave_way($blocked);
 psql('london', 'shop', q{COMMIT PREPARED 'lock'});
 
 # ---- a trial that hangs for longer than PostgreSQL waits for the sessions of a database ----

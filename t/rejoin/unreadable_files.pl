@@ -34,11 +34,15 @@ ok(scalar($cluster->log_text($old, $log) =~ /done: rewound/), "a rewind does not
 unlink $file;
 $cluster->compare_data($cluster->wait_home($old), [$old], qw(ledger filler));
 
-# Each attempt costs the primary a checkpoint and a WAL segment. The fifth is due after 15 s.
+# Each attempt costs the primary a checkpoint and a WAL segment. The pauses last 1, 2 and 4 s, or longer on a busy host.
 ($old, $file, $log) = rejoin_with_file_in('base');
-sleep 10;
-my $attempts = () = $cluster->log_text($old, $log) =~ /^waiting for checkpoint/mg;
-cmp_ok($attempts, '<=', 4, 'a half-rewound member repeats a failing copy ever less often');
+my @failed_at;
+$cluster->until_true(60, 'four copies have failed', sub {
+    @failed_at = $cluster->log_text($cluster->find_primary) =~ /^(\S+ \S+) .* walsender: ERROR: .*left\.gz/mg;
+    return @failed_at >= 4;
+});
+is($cluster->sql($cluster->find_primary, "SELECT timestamp '$failed_at[3]' - '$failed_at[2]' >= interval '4 s'"), 't',
+    'a half-rewound member repeats a failing copy ever less often');
 unlink $file;
 $cluster->compare_data($cluster->wait_home($old), [$old], qw(ledger filler));
 done_testing();
