@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # pg_hactl run applies the official image's variables and scripts once, and only to an empty cluster. A failure leaves
-# no database. A removed argument has no effect.
+# no database. An argument that has prevented the start has no effect once it is removed.
 use strict;
 use warnings;
 use FindBin;
@@ -126,6 +126,7 @@ is($cluster->sql('london', "SHOW $_->[0]"), $_->[1], "without its argument, $_->
     for [ 'unix_socket_group', '', 'has its default' ], [ 'temp_buffers', '9MB', 'has its former value' ],
     [ 'work_mem', '9MB', 'keeps a later value' ], [ 'shared_preload_libraries', 'pg_ha', 'has only pg_ha' ],
     [ 'pg_ha.port', $cluster->node('london')->{peer_port}, 'stays' ];
+is($cluster->sql('paris', 'SHOW work_mem'), '7MB', 'after a successful start, a removed argument keeps its value');
 
 # -- trust
 

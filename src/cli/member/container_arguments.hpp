@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Takes a setting out of postgresql.auto.conf when the container no longer has its argument. It must never remove a
-// value that ALTER SYSTEM has written since, or one that the server needs to be this member.
+// After a failed start, takes a setting out of postgresql.auto.conf if the container no longer has its argument. It
+// must never remove a value that ALTER SYSTEM has written since, or one that the server needs to be this member.
+// After a successful start, the value stays: the argument may have replaced a value that prevented the start.
 #pragma once
 
 #include "cli/host/member_settings.hpp"
