@@ -278,4 +278,14 @@ sub is_as_documented {
     return like($output, qr/\Q$sample\E\z/, 'the manual shows this output');
 }
 
+# Runs the script on london, and waits until its standbys have replayed it.
+sub replicate {
+    my ($self, $script) = @_;
+    $self->psql('london', 'postgres', $script);
+    $self->drop_column_versions('london');
+    my $end = $self->sql('london', 'SELECT pg_current_wal_flush_lsn()');
+    $self->poll($_, "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', "$_ has replayed it") for qw(paris rome);
+    return;
+}
+
 1;

@@ -34,15 +34,6 @@ CREATE TEXT SEARCH DICTIONARY names (TEMPLATE = synonym, SYNONYMS = synonym_samp
 UPDATE pg_ts_dict SET dictinitoption = $$synonyms = 'names'$$ WHERE dictname = 'names';
 END
 
-sub replicate {
-    my ($script) = @_;
-    $cluster->psql('london', 'postgres', $script);
-    $cluster->drop_column_versions('london');
-    my $end = $cluster->sql('london', 'SELECT pg_current_wal_flush_lsn()');
-    $cluster->poll($_, "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', "$_ has replayed it") for qw(paris rome);
-    return;
-}
-
 sub refuses {
     my ($pattern, $what, @options) = @_;
     return $cluster->upgrade_says('london', 1, $pattern, "refused: $what", '--dry-run', @options);
@@ -50,9 +41,9 @@ sub refuses {
 
 sub refuses_sql {
     my ($cause, $pattern, $fix) = @_;
-    replicate($cause);
+    $cluster->replicate($cause);
     refuses($pattern, $cause);
-    return replicate($fix);
+    return $cluster->replicate($fix);
 }
 
 # ---- libraries, collations and files of each host ----
@@ -99,7 +90,7 @@ ALTER ROLE web PASSWORD 'secret';
 ALTER ROLE web SET work_mem = '2MB';
 GRANT pg_monitor TO web;
 END
-replicate(q{ALTER ROLE web SET work_mem = '1MB'; GRANT pg_signal_backend TO web});
+$cluster->replicate(q{ALTER ROLE web SET work_mem = '1MB'; GRANT pg_signal_backend TO web});
 my @arguments = map { $_ eq $bindir ? $faulty : $_ } $cluster->upgrade_arguments('--dry-run');
 my (undef, undef, $error) = $cluster->hactl('london', @arguments);
 is(join('', sort map { s/(rolpassword|relacl) .*/$1/r } $error =~ /^  [0-9a-f]{8}  (\S.*\n)/mg),
@@ -114,7 +105,7 @@ table public.ledger in database "postgres": relacl
 END
 unlike($error, qr/SCRAM/, 'but no password hash');
 
-replicate(<<'END');
+$cluster->replicate(<<'END');
 CREATE FUNCTION pg_catalog.twice(int) RETURNS int RETURN 2 * $1;
 ALTER TEXT SEARCH CONFIGURATION english ALTER MAPPING FOR asciiword WITH simple;
 END
@@ -144,7 +135,7 @@ $cluster->start_program('receiver', "$cluster->{bindir}/pg_receivewal", qw(-n -S
     $dir, '-p', $cluster->node('rome')->{port});
 $cluster->poll('rome', 'SELECT count(*) FROM pg_stat_replication', 1, 'a program streams from a standby');
 $cluster->try_sql('london', 'CREATE UNIQUE INDEX CONCURRENTLY failed ON spaced (mood)');
-replicate(<<'END');
+$cluster->replicate(<<'END');
 SELECT pg_replication_origin_create('provider'), pg_replication_origin_advance('provider', '1/10');
 SELECT pg_create_logical_replication_slot('cdc', 'pgoutput') WHERE current_setting('server_version_num')::int < 170000;
 GRANT CREATE ON DATABASE postgres TO web;

@@ -13,17 +13,8 @@ plan(skip_all => 'both versions have the same ICU') if PgHaUpgrade::have_same_ic
 my $cluster = PgHaUpgrade->new(initdb => [qw(--locale-provider=icu --icu-locale=en)]);
 $cluster->start_all;
 
-sub replicate {
-    my ($script) = @_;
-    $cluster->psql('london', 'postgres', $script);
-    $cluster->drop_column_versions('london');
-    my $end = $cluster->sql('london', 'SELECT pg_current_wal_flush_lsn()');
-    $cluster->poll($_, "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', "$_ has replayed it") for qw(paris rome);
-    return;
-}
-
 # U+2FFC has sorted before the letters since Unicode 15.1 has assigned it, and after them before.
-replicate(<<'END');
+$cluster->replicate(<<'END');
 DROP EXTENSION amcheck;
 CREATE COLLATION german (provider = icu, locale = 'de');
 CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
@@ -48,7 +39,7 @@ is(join(', ', sort map { split /, / } "$out$err" =~ /cannot be verified: (.*)/g)
     'index public.early, index public.folded, index public.ranged, table public.parts',
     'and names exactly what depends on the order and is no plain B-tree') or diag("$out$err");
 
-replicate('DROP INDEX ranged, early, folded; DROP TABLE parts');
+$cluster->replicate('DROP INDEX ranged, early, folded; DROP TABLE parts');
 $cluster->upgrade_says('london', 1,
     qr/sorts the rows of these indexes differently: public.words_pkey, public.lowered\n.*was rolled back/s,
     'indexes in another order stop the upgrade before it admits clients');
@@ -56,7 +47,7 @@ $cluster->runs('old');
 $cluster->wait_ready('london');
 unlike($cluster->sql('london', 'TABLE ha_fitness'), qr/data_damaged/, 'the old version has no damaged data');
 
-replicate(q{DELETE FROM words WHERE word > 'b'; VACUUM (INDEX_CLEANUP on) words});
+$cluster->replicate(q{DELETE FROM words WHERE word > 'b'; VACUUM (INDEX_CLEANUP on) words});
 like($cluster->must_upgrade('london', 'without that row, the upgrade succeeds')->{output},
     qr/the default collation in version [\d.]+, and the new installation has version .* to verify \d+ kB of indexes/,
     'after a warning');
