@@ -251,4 +251,19 @@ restart(2, qw(--max-backends 3));
     $cluster->poll('london', $starvation, '0|', 'which ends the problem');
 }
 
+# -- a full pool whose idle backends have other startup options
+restart(9, qw(--max-backends 4));
+{
+    my ($listener, $worker) = $pool->clients(2, options => '-c statement_timeout=1h');
+    $admin->must("SELECT pg_terminate_backend(pid) $of_clients");
+    wait_for_backends(0);
+    $listener->must('LISTEN jobs');
+    my @web = $pool->clients(3);
+    $_->must('BEGIN', 'SELECT 1') for @web;
+    $_->must('COMMIT') for @web;
+    $cluster->poll('london', 'SELECT kept_backends, idle_backends FROM ha_pools', '1|3',
+        'kept and idle backends have all places');
+    is($worker->query('SELECT 1'), $served, 'a client takes the place of an idle backend of its own pool');
+}
+
 done_testing();

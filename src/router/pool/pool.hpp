@@ -243,7 +243,7 @@ private:
     [[nodiscard]] std::vector<Group *> groups_of(const Pool *pool) const;
     bool make_room(Group &needy);
     bool take_from_others(const Group &needy, const std::vector<Group *> &among);
-    bool take_irreplaceable();
+    bool take_irreplaceable(std::vector<Group *> groups);
     void admit_first_logins();
     void grow();
 

@@ -118,8 +118,7 @@ bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *
 }
 
 // Open sessions may end for it, so it takes from the group with the most backends.
-bool ServerPools::take_irreplaceable() {
-    std::vector<Group *> groups = groups_of(nullptr);
+bool ServerPools::take_irreplaceable(std::vector<Group *> groups) {
     std::erase_if(groups,
                   [](const Group *each) { return each->idle.empty() || !each->idle.front()->irreplaceable_since; });
     if (groups.empty())
@@ -133,15 +132,18 @@ bool ServerPools::make_room(Group &needy) {
         return false;
     if (awaits_trial_login(needy, context_.now()))
         return false;
-    // The clients of this pool would keep the spare places too.
-    if (needy.pool.kept >= spare_places() && kept_ + needy.pool.shared >= configured_max())
-        return false;
+    const auto take_place = [&](const std::vector<Group *> &among) {
+        return take_from_others(needy, among) || (is_starved(needy, context_.now()) && take_irreplaceable(among));
+    };
+    // The clients of this pool would keep the spare places too, so its groups can only exchange their places.
+    while (needy.pool.kept >= spare_places() && kept_ + needy.pool.shared >= configured_max())
+        if (!take_place(groups_of(&needy.pool)))
+            return false;
     while (!pool_has_room(needy))
         if (!take_from_others(needy, groups_of(&needy.pool)))
             return false;
     while (!server_has_room())
-        if (!take_from_others(needy, groups_of(nullptr)) &&
-            !(is_starved(needy, context_.now()) && take_irreplaceable()))
+        if (!take_place(groups_of(nullptr)))
             return false;
     return needy.pool.shared + needy.pool.leaving < size_for(needy) && backends_ + leaving_ < backends_max();
 }
