@@ -159,6 +159,21 @@ $ctl->says(0, qr/--end-lock-holders.*--accept-slot-loss/s, "pg_hactl @$_ has the
     for ['switchover'], ['drill'], ['leave'], ['restart'], ['site'], [qw(backup setup)];
 wait_for_standbys();
 
+# -- a switchover waits for the row locks that it finds, but not for later ones
+{
+    my $count_row_locks = q{SELECT count(*) FROM ha_routed_sessions WHERE reason_code = 'transaction_locks'};
+    my $payment = session(with_row(1));
+    $cluster->poll($primary, $count_row_locks, 1, 'a payment idles with a row lock');
+    my $operator = direct(q{SET pg_ha.lock_holder_timeout = '4min'})->put(simple('SELECT ha_switchover()'));
+    $cluster->until_true(60, 'the switchover answers', sub { $operator->has_input(1) });
+    my $job = session(with_row(2));
+    $cluster->poll($primary, $count_row_locks, 2, 'a job takes another row lock meanwhile');
+    is($payment->query('COMMIT'), $committed, 'the payment commits');
+    $primary = $cluster->wait_primary(others());
+    is($job->answer, $ended, 'the switchover has not waited for the job');
+    wait_for_standbys();
+}
+
 # -- a refusal
 my $listener = session('LISTEN news', 'SELECT pg_advisory_lock(3)');
 my $flyway = session('BEGIN', 'SELECT pg_try_advisory_xact_lock(42)', 'TABLE versions');
@@ -313,7 +328,7 @@ $ctl->says(0, qr/is the primary/, 'the operator overrides the refusal', qw(switc
 $primary = $cluster->wait_primary(others());
 safety(is($_->answer, $ended, 'the session of a holder ends at once')) for @holders;
 like($holders[0]->error('D'), qr/advisory locks, locks from LOCK TABLE/, 'with the reason');
-is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 3, 'and is counted');
+is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 4, 'and is counted');
 is($flyway->query('COMMIT'), $committed, 'a holder that can be carried survives');
 
 # -- holders that do not arrive in time

@@ -65,10 +65,12 @@ void put_lock_holder(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid)
     const routing::PinText &text = routing::text_of(routing::Pin::transaction_locks);
     const CarryObstacle obstacle = carry_obstacle_of(&slot, cluster_carries_transactions());
     const bool is_carried = obstacle == CarryObstacle::none;
-    const char *reason =
-        is_carried ? text.reason
-                   : psprintf("%s A switchover cannot carry them: %s.%s", text.reason, describe_obstacle(obstacle),
-                              slot.holder.may_end ? " It ends this session without a wait." : "");
+    const char *outcome = slot.holder.is_exempt ? " It ends this session without a wait."
+                          : slot.holder.may_end ? " It ends this session after a wait."
+                                                : "";
+    const char *reason = is_carried ? text.reason
+                                    : psprintf("%s A switchover cannot carry them: %s.%s", text.reason,
+                                               describe_obstacle(obstacle), outcome);
     Datum values[] = {UInt32GetDatum(pid),     router_address_of(slot),        BoolGetDatum(slot.read_only),
                       BoolGetDatum(false),     CStringGetTextDatum(text.code), CStringGetTextDatum(reason),
                       BoolGetDatum(is_carried)};

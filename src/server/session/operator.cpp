@@ -132,11 +132,23 @@ const char *obstacle_of_lock_holders(Holders holders) {
                             "To exempt only that application from now on, give its role this setting.")));
 }
 
+// Row locks refuse no switchover, so this wait ends at the deadline without an error.
+void wait_for_row_locks(TimestampTz began_before, TimestampTz deadline) {
+    const SessionSlot *holder = find_row_lock_holder(began_before);
+    if (holder == nullptr || guc_end_lock_holders || GetCurrentTimestamp() >= deadline)
+        return;
+    ereport(NOTICE, (errmsg("the switchover waits, because %s holds row locks", name_of_holder(*holder).text)));
+    while (find_row_lock_holder(began_before) != nullptr && GetCurrentTimestamp() < deadline)
+        pause_briefly();
+}
+
 // No client is held meanwhile, because a holder may be waiting for any other transaction. The wait ends at a moment
 // without such holders, or when all of them have been short for as long as a drain takes.
 void wait_for_lock_holders() {
+    const TimestampTz began = GetCurrentTimestamp();
+    const TimestampTz deadline = TimestampTzPlusMilliseconds(began, guc_lock_holder_timeout_ms);
+    wait_for_row_locks(began, deadline);
     TimestampTz short_since = GetCurrentTimestamp();
-    const TimestampTz deadline = TimestampTzPlusMilliseconds(short_since, guc_lock_holder_timeout_ms);
     for (bool has_announced = false; obstacle_of_lock_holders(Holders::all) != nullptr; pause_briefly()) {
         const TimestampTz now = GetCurrentTimestamp();
         if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {

@@ -113,6 +113,16 @@ SessionSlot *find_lock_holder() {
     return nullptr;
 }
 
+SessionSlot *find_row_lock_holder(int64 began_before) {
+    for (SessionSlot &slot : session_slots()) {
+        if (&slot == own_session_slot() || !is_lock_holder(&slot))
+            continue;
+        if (slot.holder.may_end && !slot.holder.is_exempt && slot.holder.transaction_start < began_before)
+            return &slot;
+    }
+    return nullptr;
+}
+
 // Other users choose these names, in any encoding, and must not control the operator's terminal with them.
 HolderName name_of_holder(const SessionSlot &slot) {
     const LockHolder &holder = slot.holder;

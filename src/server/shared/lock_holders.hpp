@@ -2,8 +2,8 @@
 //
 // A lock holder is a routed session whose client has been told that its open transaction has an advisory lock or a
 // lock from LOCK TABLE, or that has idled with explicit row locks for longer than a drain. Other connections may work
-// under that lock, so the session ends with it. A switchover must not drop an advisory or table lock unasked. It does
-// drop row locks, because a job queue is never without them.
+// under that lock, so the session ends with it. A switchover must not drop an advisory or table lock unasked. It waits
+// only for the row locks that it finds, and drops later ones, because a job queue is never without them.
 #pragma once
 
 extern "C" {
@@ -46,6 +46,10 @@ SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle);
 
 // Returns any holder that a switchover must not end, or null. It raises no error.
 SessionSlot *find_lock_holder();
+
+// Returns a holder of row locks alone whose transaction began before this TimestampTz, and which is not exempt; or
+// null.
+SessionSlot *find_row_lock_holder(int64 began_before);
 
 // The process ID, user, database and application of a holder. It raises no error.
 struct HolderName {

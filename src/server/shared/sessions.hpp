@@ -20,6 +20,7 @@ struct LockHolder {
     volatile CarryObstacle obstacle;
     volatile bool has_begun_answer;
     volatile bool may_end;   // in a switchover that cannot carry it
+    volatile bool is_exempt; // no switchover waits for it
     int64 transaction_start; // TimestampTz
     char user[NAMEDATALEN];
     char database[NAMEDATALEN];

@@ -159,6 +159,7 @@ CarryObstacle describe_transaction(std::string_view advisory_locks, const TableL
 void publish_holder(CarryObstacle obstacle, bool has_only_row_locks = false) {
     LockHolder &holder = own_session_slot()->holder;
     holder.may_end = has_only_row_locks || guc_end_lock_holders;
+    holder.is_exempt = guc_end_lock_holders;
     holder.obstacle = obstacle;
     holder.has_begun_answer = false;
     session_pins.holds_transaction_locks = true;
