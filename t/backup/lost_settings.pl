@@ -48,8 +48,11 @@ max_prepared_transactions = 20
 work_mem = 7MB
 log_line_prefix = '%m \\ ''site'' '
 ssl_cert_file = '/etc/site.crt'
+logging_collector = on
+log_directory = '/var/log/site'
+pg_ha.hook_command = 'true a-token'
 END
-type('db1', $_) for 'touch /etc/site.crt', 'pg_hactl create',
+type('db1', $_) for 'touch /etc/site.crt', 'install -d -o postgres /var/log/site', 'pg_hactl create',
     'pg_hactl backup setup --repository /mnt/backups';
 type('db2', 'pg_hactl join db1');
 type('db1', "pg_hactl config set $_") for qw(min_sync_standbys=1 lease_duration=3s retention_time=2h);
@@ -102,10 +105,13 @@ subtest 'the site is lost' => sub {
     like(type('db3', $restore), qr{do not return: ssl_cert_file: .*"/etc/site.crt" cannot be read},
         'the restore names the setting that cannot return, and its cause');
     type('db3', 'pg_hactl create --take-over');
-    type('db5', 'pg_hactl join db3');
+    is($hosts->run('db3', "find $etc -type f -perm -o+r | xargs grep -l a-token")->{text}, '',
+        'no other user can read the values');
+    like(type('db5', 'pg_hactl join db3'), qr/will differ.*pg_ha.hook_command is not set here/s,
+        'join names the hook that this host lacks');
     my $after = settings_of('db3');
-    safety(is_deeply([ grep { $after->{$_} ne $before->{$_} } sort keys %$before ], ['ssl_cert_file'],
-        'all other settings are those of the lost site'));
+    safety(is_deeply([ grep { $after->{$_} ne $before->{$_} } sort keys %$before ],
+        [qw(log_directory ssl_cert_file)], 'all other settings are those of the lost site'));
     is(sql('db5', q{SELECT coalesce(value, own) FROM ha_settings WHERE name = 'min_sync_standbys'}), 1,
         'the standby has min_sync_standbys too');
     sql('db3', q{COMMIT PREPARED 'open'});

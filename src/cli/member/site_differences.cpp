@@ -32,6 +32,11 @@ bool names_host_file(const std::string &name) {
     return is_tls_path(name) || name == "ssl_passphrase_command" || name == "krb_server_keyfile";
 }
 
+// Each host has its own value, but a host without one silently runs nothing in a failover.
+bool is_failover_action(const std::string &name) {
+    return name.starts_with("pg_ha.") && (name.ends_with("_command") || name == "pg_ha.webhook_url");
+}
+
 Settings altered_settings(const LocalServer &server) {
     return values_in(os::read_text(server.directory + "/postgresql.auto.conf"));
 }
@@ -62,7 +67,7 @@ std::string differing_values(const Settings &first, const std::string &between, 
     std::string lines;
     for (const auto &[name, value] : all) {
         const bool is_equal = first.contains(name) && second.contains(name) && second.at(name) == value;
-        if (is_equal || describes_member(name) || is_tls_path(name))
+        if (is_equal || (describes_member(name) && !is_failover_action(name)) || is_tls_path(name))
             continue;
         const std::string one = shown_value(first, name);
         const std::string other = shown_value(second, name);

@@ -16,10 +16,13 @@ namespace pg_ha::cli {
 
 namespace {
 
+const std::string restored_name = "pg_ha.restored.conf";
+
 bool describes_lost_host(const std::string &name) {
     static const std::regex names(
-        "(primary_|recovery_target|bonjour|unix_socket_).*|data_directory|(hba|ident|hosts|external_pid)_file|port|"
-        "listen_addresses|cluster_name|synchronous_standby_names|synchronized_standby_slots|recovery_min_apply_delay|"
+        "(primary_|recovery_target|bonjour|unix_socket_|huge_page).*|[^.]*_directory|port|listen_addresses|"
+        "(hba|ident|hosts|external_pid)_file|cluster_name|synchronous_standby_names|synchronized_standby_slots|"
+        "recovery_min_apply_delay|"
         "pg_ha[.](node_name|.*_address(es)?|peers|state_directory|secret_file|ssl_.*|zone|voter|failover_priority)");
     return std::regex_match(name, names);
 }
@@ -60,6 +63,22 @@ void add_to_file(const std::string &file, const Settings &settings, const std::s
     std::cout << "these settings of the backup's time return, in " << shown_file << ": " << names_of(settings) << "\n";
 }
 
+// The values can be secrets, and all users can read Debian's postgresql.conf. A new file is private.
+void include_in(const std::string &config_file, const Settings &settings, const std::string &shown_config_file) {
+    if (settings.empty())
+        return;
+    if (!os::exists(config_file))
+        throw Failure("the backup has no postgresql.conf");
+    const auto beside = [](const std::string &file) { return file.substr(0, file.rfind('/') + 1) + restored_name; };
+    add_to_file(beside(config_file), settings, beside(shown_config_file) + " of this host alone");
+    // A repeated restore moves the line to the end, so that the values override the others again.
+    const std::string line = "\ninclude_if_exists '" + restored_name + "'\n";
+    std::string text = os::read_for_edit(config_file);
+    if (const std::size_t found = text.find(line); found != std::string::npos)
+        text.erase(found, line.size() - 1);
+    write_configuration(config_file, text + line);
+}
+
 } // namespace
 
 // Each member gets the protocol settings with its copy of postgresql.auto.conf. ha_set() would refuse min_sync_standbys
@@ -87,11 +106,7 @@ std::vector<std::string> return_lost_settings(const LocalServer &host, const std
             refused[cause].insert(group.begin(), group.end());
     add_to_file(copy + "/postgresql.auto.conf", protocol, "postgresql.auto.conf");
     Refusals unwritten;
-    if (!unwritten.check([&] {
-            if (!os::exists(config_file))
-                throw Failure("the backup has no postgresql.conf");
-            add_to_file(config_file, accepted, host.config_file);
-        }))
+    if (!unwritten.check([&] { include_in(config_file, accepted, host.config_file); }))
         refused[unwritten.all().front().what()] = accepted;
     std::vector<std::string> warnings;
     warnings.reserve(refused.size());
