@@ -117,7 +117,12 @@ sub during_copy {
     return kill 'CONT', PgHaCluster::own_processes($checkpointer);
 }
 
-during_copy(sub { PgHaCluster::append($cluster->data('paris') . '/postgresql.auto.conf', "temp_buffers = '9MB'\n") });
+during_copy(sub {
+    my (undef, $findings) =
+        PgHaCluster::run_command(60, "$cluster->{bindir}/pg_hactl", qw(doctor -D), $cluster->data('paris'));
+    like($findings, qr/^MEND +commands +ha_join\(\) .*^1 to fix/ms, 'doctor reports only the join');
+    PgHaCluster::append($cluster->data('paris') . '/postgresql.auto.conf', "temp_buffers = '9MB'\n");
+});
 $cluster->wait_log('paris', qr/given_up: a configuration file has changed/, 'an edit during the copy is not lost');
 note_configuration($cluster, 'paris');
 is_old_server($cluster, 'paris', '... and the old server starts');

@@ -85,4 +85,15 @@ wait_for('db1', $is_whole, qr/\At$/, 'db1 rejoins');
 like(log_of('db1'), qr/rewound to db[23]'s history/, '... by a rewind');
 is(psql($_, 'SELECT count(*) FROM orders'), "101\n", "$_ has the acknowledged rows") for qw(db1 db2 db3);
 is(join("\n", $hosts->startup_warnings), '', 'no recovery has warned');
+
+# The state directory survives pg_dropcluster.
+$hosts->run('db3', "pg_dropcluster --stop $major main; pg_createcluster $major main");
+PgHaCluster::append($hosts->path('db3', "/etc/postgresql/$major/main/postgresql.conf"),
+    PgHaManual::settings_of(@section));
+$hosts->run('db3', "systemctl start $unit");
+my ($state) = psql('db3', 'CREATE EXTENSION pg_ha') =~ /HINT: .* remove pg_ha.echo, standby.signal and "(.*?)"/;
+is($state, "/var/lib/postgresql/$major/main.pg_ha", "a new server names a former member's state directory") or die "\n";
+$hosts->run('db3', "systemctl stop $unit; cd /var/lib/postgresql/$major/main && rm -rf pg_ha.echo standby.signal $state;"
+    . " systemctl start $unit");
+is(psql('db3', 'CREATE EXTENSION pg_ha'), '', '... and that hint works');
 done_testing();

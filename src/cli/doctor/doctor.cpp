@@ -190,10 +190,13 @@ void check_running(const LocalServer &server, Report &report) {
 
 int run_doctor(const DoctorOptions &options) {
     const LocalServer server = find_local_server(options.directory);
-    const bool running = is_running(server);
+    bool running = is_running(server);
     Report report;
     std::vector<UnfinishedCommand> unfinished;
-    report.attempt("commands", [&] { unfinished = unfinished_commands(server); });
+    report.attempt("commands", [&] {
+        unfinished = unfinished_commands(server);
+        running = running && !is_joining(server);
+    });
     if (running || unfinished.empty()) // otherwise its advice, such as to start the server, would not work
         check_host(server, running, report);
     if (std::ranges::count(report.findings(), "commands", &Finding::about) == 0)

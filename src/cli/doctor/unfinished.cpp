@@ -5,6 +5,7 @@
 #include "cli/member/set_aside.hpp"
 #include "cli/restore/journal.hpp"
 #include "cli/upgrade/upgrade_host.hpp"
+#include "driver/rejoin_journal.hpp"
 #include "os/files.hpp"
 
 namespace pg_ha::cli {
@@ -54,6 +55,10 @@ Found unfinished_upgrade(const LocalServer &server) {
 }
 
 Found unfinished_copy(const LocalServer &server) {
+    if (is_joining(server))
+        return UnfinishedCommand{"ha_join() is copying the data into " + server.directory,
+                                 "Wait; pg_stat_progress_basebackup on the primary shows the progress. If this server "
+                                 "is down, start it to continue."};
     if (!os::exists(server.directory + "/pg_hactl.clone") && !is_vacated_for_join(server.directory))
         return std::nullopt;
     return UnfinishedCommand{"the copy of the data into " + server.directory + " is unfinished",
@@ -61,6 +66,11 @@ Found unfinished_copy(const LocalServer &server) {
 }
 
 } // namespace
+
+bool is_joining(const LocalServer &server) {
+    const RejoinJournal journal = read_rejoin_journal(server.state_directory());
+    return journal.joins() && rejoin_unfinished(journal.phase);
+}
 
 std::vector<UnfinishedCommand> unfinished_commands(const LocalServer &server) {
     std::vector<UnfinishedCommand> all;

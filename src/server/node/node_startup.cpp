@@ -98,6 +98,11 @@ NodeWorker::Membership::Membership(const Credentials &given)
 
 // Empty: nothing keeps this server from taking part.
 std::string NodeWorker::why_passive() const {
+    // The state directory lies beside the data directory, so it survives pg_dropcluster.
+    if (guc_node_name[0] == '\0' && has_traces_of_cluster())
+        return std::string("pg_ha.node_name is not set: Set it, and restart. If this is a new, empty server, stop it "
+                           "instead, and remove pg_ha.echo, standby.signal and \"") +
+               state_directory() + "\"";
     if (guc_missing())
         return std::string(guc_missing()) + ": " + guc_missing_hint();
     if (in_crash_recovery())
