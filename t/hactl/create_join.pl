@@ -12,7 +12,7 @@ use PgHaCluster;
 use PgHaCtl;
 use Test::More;
 
-my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo bern)], limit => 1200);
+my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo bern wien)], limit => 1200);
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 my $here = '127.0.0.1';
@@ -183,6 +183,18 @@ is(ask('bern', q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'ca
 ok(-e "$bern/is_here", '... without a copy');
 is(ask('bern', 'SELECT id FROM old'), 7, '... and it has the data');
 is(ask('bern', 'SHOW shared_preload_libraries'), 'auto_explain, pg_ha, auth_delay', "... and the other member's libraries");
+
+# -- a standby of that standby
+my $wien = $cluster->data('wien');
+$cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', $wien, '-h', $dir, '-p', $cluster->node('bern')->{port},
+    qw(-c fast --no-sync -R -S cascade));
+PgHaCluster::append("$wien/postgresql.auto.conf", "port = " . $cluster->node('wien')->{port} . "\nshared_preload_libraries = ''\n");
+$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $wien, '-l', "$wien.log", '-w', 'start');
+note_process('wien');
+$ctl->says(0, qr{On bern: SELECT pg_drop_replication_slot\('cascade'\)}, "join names the slot on a cascade's upstream server",
+    'join', "$here:$oslo_port", options_for('wien'), '--invitation', "$dir/invitation_of_oslo", '--restart');
+note_process('wien');
+$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $wien, '-w', 'stop');
 
 # -- the whole cluster is restored from a backup, as docs/manual-restore.md says
 $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', "$dir/backup", '-h', $dir, '-p', $oslo_port, qw(-c fast --no-sync));

@@ -2,6 +2,7 @@
 #include "former_slots.hpp"
 
 #include "client/failure.hpp"
+#include "client/member_password.hpp"
 #include "os/files.hpp"
 #include "patroni.hpp"
 #include "setup.hpp"
@@ -22,7 +23,7 @@ bool is_unused_slot(Session &server, const std::string &name) {
 }
 
 // PostgreSQL allows no character in a slot's name that would need quoting.
-void clear_slot(Session &server, const std::string &name, const char *where, bool is_of_patroni) {
+void clear_slot(Session &server, const std::string &name, const std::string &where, bool is_of_patroni) {
     if (!is_unused_slot(server, name))
         return;
     if (is_of_patroni && server.try_ask("SELECT pg_catalog.pg_drop_replication_slot($1)", {name}))
@@ -30,6 +31,24 @@ void clear_slot(Session &server, const std::string &name, const char *where, boo
     else
         std::cout << "\nThe slot \"" << name << "\" is not in use any more, and keeps WAL. " << where
                   << ": SELECT pg_drop_replication_slot('" << name << "')\n";
+}
+
+// In a cascade, this server has streamed from another standby.
+void clear_slot_on_standbys(const HostMember &member, const std::string &primary, const std::string &name) {
+    for (const Member &other : member.members()) {
+        if (other.kind != MemberKind::data || other.name == member.name() || other.name == primary)
+            continue;
+        try {
+            Conninfo login = member.login();
+            login.set_server(other.postgres.host, std::to_string(other.postgres.port));
+            use_accepted_password(member.state_directory, login);
+            Session standby(login);
+            clear_slot(standby, name, "On " + other.name, patroni_owns_slots(member.server));
+        } catch (const Failure &failure) {
+            std::cerr << "WARNING:  could not check whether " << other.name << " has the slot \"" << name
+                      << "\", which would retain WAL: " << failure.what() << "\nHINT:  Run the same command again.\n";
+        }
+    }
 }
 
 } // namespace
@@ -45,6 +64,8 @@ void clear_former_slots(const LocalServer &server, const FormerSlots &former, bo
     if (!member || (former.on_primary.empty() && (is_repeated || former.own.empty())))
         return;
     ReachedPrimary primary = reach_primary(*member);
+    if (!former.on_primary.empty())
+        clear_slot_on_standbys(*member, primary.name, former.on_primary);
     if (is_repeated && !is_unused_slot(primary.session, former.on_primary))
         return;
     const bool is_of_patroni = patroni_owns_slots(server);

@@ -12,13 +12,13 @@
 namespace pg_ha::cli {
 
 struct FormerSlots {
-    std::string on_primary; // through which this standby has streamed
+    std::string on_primary; // through which this standby has streamed; in a cascade, it is on another standby
     std::vector<std::string> own;
 };
 FormerSlots former_slots(const LocalServer &standby);
 
-// For a member that has joined. It drops Patroni's slots, and names all others. A repeated command acts only if the
-// primary still has this standby's slot, which is dropped last.
+// For a member that has joined. It drops Patroni's slots, and names all others. A repeated command touches this
+// server's own slots only if the primary still has this standby's slot, which is dropped last.
 void clear_former_slots(const LocalServer &server, const FormerSlots &former, bool is_repeated);
 
 // Of the logical slots on this primary that a failover would lose.
