@@ -5,6 +5,7 @@
 # Each of them has a function run_NAME for each name. A run must never touch an installed cluster.
 # shellcheck disable=SC2031  # lib.sh changes root and build only in a subshell that builds a release
 
+# shellcheck source=scripts/lib/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 figures=$build/bench

@@ -93,7 +93,7 @@ PgHaCluster::append($hosts->path('db3', "/etc/postgresql/$major/main/postgresql.
 $hosts->run('db3', "systemctl start $unit");
 my ($state) = psql('db3', 'CREATE EXTENSION pg_ha') =~ /HINT: .* remove pg_ha.echo, standby.signal and "(.*?)"/;
 is($state, "/var/lib/postgresql/$major/main.pg_ha", "a new server names a former member's state directory") or die "\n";
-$hosts->run('db3', "systemctl stop $unit; cd /var/lib/postgresql/$major/main && rm -rf pg_ha.echo standby.signal $state;"
-    . " systemctl start $unit");
+$hosts->run('db3', "systemctl stop $unit; cd /var/lib/postgresql/$major/main && rm -rf pg_ha.echo standby.signal"
+    . " $state; systemctl start $unit");
 is(psql('db3', 'CREATE EXTENSION pg_ha'), '', '... and that hint works');
 done_testing();
