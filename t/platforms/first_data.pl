@@ -60,6 +60,8 @@ fails('an error in SQL', 'division by zero');
 script('2.sql', q{INSERT INTO steps (name) VALUES ('sql')});
 script('3.sh', 'exit 0');
 fails('a sourced script that exits', 'has ended the shell');
+script('3.sh', "echo 'work_mem = 1MB' >" . $cluster->volume('london') . '/postgresql.conf');
+fails("a script that writes to the official image's data directory, attempt $_", 'no server reads') for 1, 2;
 script('3.sh', 'export CARRIED=sourced');
 fails('a wrong method', 'invalid authentication method', 'POSTGRES_HOST_AUTH_METHOD=trsut');
 fails('a wrong option', 'bogus', 'POSTGRES_INITDB_ARGS=--bogus');
@@ -80,13 +82,15 @@ script('5.sh', q{"${psql[@]}" -c "INSERT INTO steps (name) VALUES ('$CARRIED')"}
 script('6.sql', q{INSERT INTO steps (name) VALUES ('gzip')});
 $cluster->must_run('gzip', "$dir/scripts/6.sql");
 script('7.txt', 'SELECT 1 / 0');
-launch('london', ['POSTGRES_HOST_AUTH_METHOD=password'], @arguments);
+script('71.sh', q{pg_ctl restart; psql -c 'CREATE TABLE in_named_database ()'});
+launch('london', [ 'POSTGRES_HOST_AUTH_METHOD=password', 'PGDATABASE=template1' ], @arguments);
 my $steps = q{SELECT string_agg(name, ' ' ORDER BY id) FROM steps};
 $cluster->wait_whole(120);
 for my $name ($cluster->names) {
     is(as_user($name, '127.0.0.1', $steps), 'sql sourced gzip', "$name has the result of each script once");
     is(readlink($cluster->data($name) . '/pg_wal'), "$dir/$name.wal", '... and its WAL directory');
 }
+is($cluster->sql('london', q{SELECT to_regclass('in_named_database')}), '', 'a script keeps PGDATABASE');
 my $facts = q{SELECT current_setting('is_superuser'), pg_get_userbyid(datdba), getdatabaseencoding(),
     to_regrole('second') FROM pg_database WHERE datname = current_database()};
 is(as_user('london', '127.0.0.1', $facts), "on|$user|LATIN1|second", 'the user owns the database');
@@ -103,8 +107,10 @@ my @other = ('POSTGRES_USER_FILE=/missing', 'POSTGRES_DB=other', 'POSTGRES_HOST_
 $cluster->power_off;
 $cluster->must_run('rm', '-r', glob($cluster->volume('paris') . '/*'), "$dir/paris.wal");
 $cluster->must_run('rm', "$data.arguments");    # release 1.5 wrote none
-launch($_, \@other, @arguments, '-c', 'work_mem=7MB', '-c', 'max_connections=120') for $cluster->names;
+my @more = map { ('-c', $_) } qw(work_mem=7MB max_connections=120);
+launch($_, \@other, @arguments, @more, $_ eq 'rome' ? qw(-c config_file=/dev/null) : ()) for $cluster->names;
 $cluster->wait_whole(120);
+like($cluster->log_text('rome'), qr/WARNING: .*config_file has no effect/, 'an ignored argument is reported');
 is(as_user('paris', '127.0.0.1', $steps), 'sql sourced gzip', 'an existing cluster keeps its logins and its data');
 is($cluster->sql('london', q{SELECT count(*) FROM pg_database WHERE datname = 'other'}), 0, '... and gets nothing');
 

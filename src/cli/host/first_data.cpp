@@ -11,7 +11,9 @@
 #include <boost/program_options/parsers.hpp>
 
 #include <cstdlib>
+#include <filesystem>
 #include <regex>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -20,9 +22,11 @@ namespace {
 constexpr std::size_t variable_bytes_max = 65536;
 
 // $1 has the scripts. They share one shell, and those of other images use the array and the function. A sourced script
-// can end that shell with status 0, so only the file $2 proves that all have run.
+// can end that shell with status 0, so only the file $2 proves that all have run. A server that a script restarts
+// inherits its output, which therefore must not be the pipe whose end pg_hactl waits for.
 constexpr const char *script_runner = R"(
 set -eo pipefail
+exec >&2
 readonly pg_ha_scripts=$1 pg_ha_proof=$2
 set --
 psql=(env "PGDATABASE=$POSTGRES_DB" psql -X -v ON_ERROR_STOP=1 -U "$POSTGRES_USER")
@@ -134,10 +138,22 @@ os::Environment create_user_and_database(Session session, const LocalServer &fre
 
 void run_scripts(const std::string &scripts, const std::string &proof, os::Environment variables) {
     variables.merge(environment_for(Child::private_server));
-    const os::Command runner({"/bin/bash", "-c", script_runner, "bash", scripts, proof}, variables);
+    for (const char *name : {"PGCLIENTENCODING", "PGDATABASE", "PGDATESTYLE", "PGOPTIONS", "PGTZ"})
+        variables.erase(name);
+    os::Command runner({"/bin/bash", "-c", script_runner, "bash", scripts, proof}, variables);
+    runner.errors = STDERR_FILENO;
     if (os::run(runner, os::Echo::on, {}, os::Family::group).status != 0 || !os::exists(proof))
         throw Failure("a script in \"" + scripts + "\" has failed, or has ended the shell that sourced it");
     os::remove_tree(proof);
+}
+
+// The official image has its data directory there, and many scripts spell that path out.
+std::vector<std::filesystem::file_time_type> times_of_stray_configuration(const std::filesystem::path &volume) {
+    std::vector<std::filesystem::file_time_type> times;
+    std::error_code missing;
+    for (const char *name : {"postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"})
+        times.push_back(std::filesystem::last_write_time(volume / name, missing));
+    return times;
 }
 
 void fill_directory(const LocalServer &fresh, const FirstData &wanted) {
@@ -157,8 +173,13 @@ void fill_directory(const LocalServer &fresh, const FirstData &wanted) {
     os::write_file(trust_file, "local all all trust\n");
     const std::string sockets = make_socket_directory(fresh, wanted.settings);
     const auto variables = create_user_and_database(start_for_setup(fresh, trusting, sockets), fresh, wanted.password);
+    const std::filesystem::path volume = std::filesystem::path(fresh.directory).parent_path();
+    const auto times = times_of_stray_configuration(volume);
     if (os::exists(wanted.scripts))
         run_scripts(wanted.scripts, fresh.directory + "/setup.done", variables);
+    if (times_of_stray_configuration(volume) != times)
+        throw Failure("a script has written a configuration file in \"" + volume.string() +
+                      "\", which no server reads; it must write in $PGDATA");
     stop_in_directory(fresh.installation, fresh.directory, "fast");
     os::remove_tree(trust_file);
 

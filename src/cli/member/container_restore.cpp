@@ -7,6 +7,7 @@
 #include "cli/host/reach.hpp"
 #include "driver/state_file.hpp"
 #include "member/control_data.hpp"
+#include "cli/host/first_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "os/user_text.hpp"
@@ -86,6 +87,9 @@ void restore_into_volume(const ContainerBackups &backups, const LocalServer &ser
     if (os::run(command).status != 0 || !os::exists(server.directory + "/PG_VERSION"))
         throw std::runtime_error(std::string("nothing was restored, so no cluster is created\nHINT:  In ") +
                                  restore_variable + ", options of pg_hactl restore can follow the time.");
+    if (!environment("POSTGRES_INITDB_WALDIR").empty())
+        std::cerr << "WARNING:  a restore ignores POSTGRES_INITDB_WALDIR, so this server's WAL is on its data volume\n"
+                     "HINT:  Once the other members have joined, empty this server's volumes, so that it joins too.\n";
     std::cerr << "This container now creates the cluster itself.\n";
 }
 
