@@ -99,6 +99,12 @@ like(apply({ settings => { %{ $values{settings} }, logging_collector => 'on', lo
     qr/\A1 .*did not start with the new settings.*rolled back/s, 'it fails if a server does not start with a setting');
 $cluster->wait_whole;
 
+my @only_owner = ('host private postgres all reject');
+applies('a database may reject the superuser',
+    { hba => \@only_owner, databases => [ { name => 'private', owner => $role } ] });
+like(apply({ hba => \@only_owner, databases => [ { name => 'private', owner => $role, extensions => ['cube'] } ] }),
+    qr/\A1 .*rejects connection.*HINT/s, '... unless it needs an extension');
+
 # -- changed and removed values
 
 my $old = $password;
@@ -115,5 +121,10 @@ is(on_each(q{SELECT current_setting('shared_buffers'), current_setting('shared_p
 is(on_primary('SELECT settings || hba FROM ha_config_current'), "work_mem = '5MB'\nhost template0 all all reject\n",
     'manual changes stay');
 is(as_role($database, 'SELECT earth() > 0 FROM kept'), 't', 'the role, its data and its extension stay');
+
+on_primary(q{SELECT ha_config_set('pg_ha.backup_repository', 'main-1800000000-' || repeat('a', 24))});
+applies('a value that the backups set too', { settings => { archive_timeout => 300 } });
+applies('its removal', { settings => {} });
+is(on_primary('SHOW archive_timeout'), '61s', "... brings back the backups' value");
 $cluster->power_off;
 done_testing();
