@@ -36,6 +36,12 @@ sub replace_library {
     return $self->{root}->must_run(qw(sh -ec), "umask 022; $command", $file);
 }
 
+sub enlarge_synonyms {
+    my ($self, $name) = @_;
+    my $file = $self->private_copy($name, 'dictionaries') . '/synonym_sample.syn';
+    return $self->{root}->must_run(qw(sh -ec), q{seq -f 'word%.0f same' 1000000 >"$0"}, $file);
+}
+
 # A reload brings the next trial forward.
 sub hurry {
     my ($self, @names) = @_;

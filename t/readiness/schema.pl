@@ -10,6 +10,7 @@ use PgHaMounts;
 use PgHaSchemaHosts;
 use PgHaShortForm qw(end_short_form);
 use Test::More;
+use Time::HiRes qw(sleep);
 
 my $why_not = PgHaGray::unavailable();
 plan(skip_all => $why_not) if $why_not;
@@ -89,6 +90,23 @@ $cluster->hurry($cluster->names);
 $cluster->expect_defects('london', 'only rome has a defect', 'rome schema_fails');
 $cluster->sql('london', 'ALTER ROLE former RESET timezone');
 $cluster->expect_defects('london', 'it ends with the setting');
+
+# With so many synonyms, the periodic trials of paris are minutes apart.
+$cluster->enlarge_synonyms('paris');
+$cluster->hide_file('paris', 'dictionaries', 'ispell_sample.dict');
+$cluster->hurry('paris');
+$cluster->expect_defects('london', 'an expensive trial finds a missing file', 'paris schema_fails');
+
+# A trial runs in the database postgres. An attempt can meet one that was due for another reason.
+my $trials = q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'pg_ha scanner' AND datname = 'postgres'};
+my $copies = 0;
+$cluster->until_true(30, 'a new database without new requirements causes no trial', sub {
+    $cluster->in_database('london', 'shop', 'CREATE DATABASE copy' . ++$copies);
+    return !grep { sleep 0.1; $cluster->sql('paris', $trials) } 1 .. 20;
+});
+
+$cluster->restore_files('paris');
+$cluster->expect_defects('london', 'the trial is repeated when a file is installed');
 
 for my $name ($cluster->names) {
     my $log = $cluster->log_text($name);

@@ -8,6 +8,7 @@
 #include "catalog_scan.hpp"
 
 #include "catalog_reader.hpp"
+#include "schema_comparison.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -19,6 +20,7 @@ extern "C" {
 
 #include <algorithm>
 #include <map>
+#include <sys/stat.h>
 
 namespace pg_ha {
 
@@ -30,8 +32,8 @@ constexpr Duration scan_retry = std::chrono::seconds(2);
 constexpr Duration rescan_interval_per_database = std::chrono::minutes(5);
 constexpr int retry_doublings_max = 7;
 
-constexpr Duration trial_interval = std::chrono::seconds(10);
-constexpr Duration trial_after_reload = std::chrono::seconds(3); // a failover causes reloads, and is over by then
+// A failover causes reloads, and is over by then. So is the unpacking of most packages.
+constexpr Duration trial_after_change = std::chrono::seconds(3);
 
 // Periodic trials use at most 0.2% of a core, and scans that find no change 1%.
 constexpr int trial_pause_factor = 500;
@@ -52,10 +54,30 @@ struct CatalogScans {
     Instant next_step{};
     Instant trial_due = never;
     uint64 trial_started_ns = 0;
-    TimestampTz reloaded_at = 0;
+    uint64 host_stamp = 0;
     BackgroundWorkerHandle *scanner = nullptr;
 };
 CatalogScans scans;
+
+// Changes with a reload, and when a package adds, replaces or removes a file that a trial may need. Other places are
+// left to the periodic trial, because their file system could hang.
+uint64 current_host_stamp() {
+    char share[MAXPGPATH];
+    get_share_path(my_exec_path, share);
+    const std::pair<const char *, const char *> places[] = {{pkglib_path, "."},
+                                                            {share, "extension"},
+                                                            {share, "tsearch_data"},
+                                                            {"/etc", "ld.so.cache"},
+                                                            {"/usr/lib/locale", "."}};
+    uint64 stamp = PgReloadTime;
+    for (const auto &[directory, name] : places) {
+        char path[MAXPGPATH];
+        join_path_components(path, directory, name);
+        if (struct stat status; stat(path, &status) == 0)
+            stamp += status.st_ctim.tv_sec * UINT64CONST(1000000000) + status.st_ctim.tv_nsec;
+    }
+    return stamp;
+}
 
 void note_new_requirements(Instant now) {
     scans.merged.clear();
@@ -181,9 +203,10 @@ long scan_catalogs() {
         collect_job(now);
     if (scans.scanner == nullptr && pg_atomic_read_u32(&shared->scanner.pid) == 0 && now >= scans.next_step) {
         scans.changed |= pg_atomic_exchange_u64(&shared->databases_changed, 0);
-        if (scans.reloaded_at != PgReloadTime)
-            scans.trial_due = std::min(scans.trial_due, now + trial_after_reload);
-        scans.reloaded_at = PgReloadTime;
+        const uint64 host_stamp = current_host_stamp();
+        if (scans.host_stamp != host_stamp)
+            scans.trial_due = std::min(scans.trial_due, now + trial_after_change);
+        scans.host_stamp = host_stamp;
         if (pg_atomic_read_u64(&shared->trial_wanted_ns) >= scans.trial_started_ns)
             scans.trial_due = std::min(scans.trial_due, now);
         scans.next_step = scan_step(now);

@@ -111,7 +111,7 @@ void Prober::compare_schema(const Status &status) {
                 standbys.push_back(outside_board().said_by(row.member.id));
         schema_.hear_standbys(standbys, boot_now_ns());
     }
-    pg_atomic_write_u64(&shared->trial_wanted_ns, schema_.heard_ns());
+    pg_atomic_write_u64(&shared->trial_wanted_ns, schema_.trial_wanted_ns(RecoveryInProgress(), boot_now_ns()));
 }
 
 Probes Prober::results(bool standby) const {

@@ -74,6 +74,13 @@ void SchemaComparison::take_report(const SchemaReport &report) {
         confirmed_ = heard_;
 }
 
+// A standby that lacks software serves no clients, so it repeats even an expensive trial.
+std::uint64_t SchemaComparison::trial_wanted_ns(bool standby, std::uint64_t now_ns) const {
+    const std::uint64_t repeat_ns = tried_ns_ + std::chrono::nanoseconds(trial_interval).count();
+    const bool repeats = now_ns > repeat_ns && std::ranges::any_of(findings(standby), is_missing_software, &Finding::defect);
+    return std::max(heard_ns_, repeats ? repeat_ns : 0);
+}
+
 // A primary that lacks software still serves what it can, so it must not get a defect that makes it resign.
 std::vector<Finding> SchemaComparison::findings(bool standby) const {
     std::vector<Finding> found;

@@ -14,6 +14,8 @@
 
 namespace pg_ha {
 
+inline constexpr Duration trial_interval = std::chrono::seconds(10);
+
 class SchemaComparison {
 public:
     // Without a call, the last primary's results count, since they matter most in an election.
@@ -22,7 +24,7 @@ public:
     void take_report(const SchemaReport &report);
 
     // A trial that starts after this time is needed.
-    std::uint64_t heard_ns() const { return heard_ns_; }
+    std::uint64_t trial_wanted_ns(bool standby, std::uint64_t now_ns) const;
 
     std::vector<Finding> findings(bool standby) const;
     void tell(Outside &own, bool standby) const;

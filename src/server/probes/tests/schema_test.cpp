@@ -144,6 +144,16 @@ TEST(SchemaComparison, AnOlderPrimaryProvesOnlyThatItHasTheFilesOnItsList) {
     EXPECT_TRUE(lacking.defects().empty());
 }
 
+TEST(SchemaComparison, OnlyAStandbyThatLacksSoftwareRequestsPeriodicTrials) {
+    constexpr std::uint64_t minute_ns = 60'000'000'000;
+    for (const Defect defect : {Defect::missing_extension, Defect::schema_fails}) {
+        TryingMember primary{.standby = false}, standby{.outcome = 7, .defect = defect};
+        settle_trials(primary, standby);
+        EXPECT_LT(standby.comparison.trial_wanted_ns(true, standby.now + 1), standby.now);
+        EXPECT_EQ(standby.comparison.trial_wanted_ns(true, minute_ns) > standby.now, defect != Defect::schema_fails);
+    }
+}
+
 TEST(Requirements, AListHasWholeLinesAndStaysWithinItsSize) {
     std::array<char, 11> list{};
     std::size_t length = 0;
