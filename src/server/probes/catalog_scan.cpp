@@ -49,9 +49,10 @@ struct DatabaseScan {
 struct CatalogScans {
     std::map<Oid, DatabaseScan> databases;
     Requirements locales, settings; // from shared catalogs
-    Requirements merged;            // all of the above, or empty after a change
+    Requirements merged;            // all of the above
     uint64 changed = ~uint64{0};    // the database_bit() of each database that needs a scan
     Instant next_step{};
+    Instant merge_due = never;
     Instant trial_due = never;
     uint64 trial_started_ns = 0;
     uint64 host_stamp = 0;
@@ -79,9 +80,18 @@ uint64 current_host_stamp() {
     return stamp;
 }
 
-void note_new_requirements(Instant now) {
-    scans.merged.clear();
-    scans.trial_due = std::min(scans.trial_due, now);
+void note_new_requirements(Instant now) { scans.merge_due = std::min(scans.merge_due, now); }
+
+// Most databases that come and go need nothing that another one does not need, and that is no reason for a trial.
+void merge_requirements() {
+    Requirements merged = scans.locales;
+    merged.insert(scans.settings.begin(), scans.settings.end());
+    for (const auto &[oid, scan] : scans.databases)
+        merged.insert(scan.requirements.begin(), scan.requirements.end());
+    if (merged != scans.merged)
+        scans.trial_due = std::min(scans.trial_due, scans.merge_due);
+    scans.merged = std::move(merged);
+    scans.merge_due = never;
 }
 
 // Returns false if pg_database is locked.
@@ -132,12 +142,6 @@ bool start_trial() {
         scans.databases, [](const auto &entry) { return entry.first != Template1DbOid && entry.second.failures == 0; });
     const Oid database = usable != scans.databases.end() ? usable->first : InvalidOid;
     run_or_raise([database] {
-        if (scans.merged.empty()) {
-            scans.merged = scans.locales;
-            scans.merged.insert(scans.settings.begin(), scans.settings.end());
-            for (const auto &[oid, scan] : scans.databases)
-                scans.merged.insert(scan.requirements.begin(), scan.requirements.end());
-        }
         Requirements all = scans.merged;
         if (database == InvalidOid)
             std::erase_if(all, [](const std::string &line) { return Requirement{line[0]} == Requirement::dictionary; });
@@ -185,6 +189,8 @@ Instant scan_step(Instant now) {
     if ((!RecoveryInProgress() && !lease_holds()) || (scans.changed != 0 && !refresh_databases(now)))
         return now + scan_retry;
     const auto next = std::ranges::min_element(scans.databases, {}, [](const auto &entry) { return entry.second.due; });
+    if (scans.merge_due < next->second.due)
+        run_or_raise(merge_requirements);
     if (std::min(scans.trial_due, next->second.due) > now)
         return now + scan_delay;
     const bool started = scans.trial_due < next->second.due ? start_trial() : start_scanner(next->first, false);
