@@ -19,14 +19,15 @@ enum class Requirement : char {
     library = 'l',       // pg_proc.probin, and for one of its functions the symbol
     locale = 'c',        // name in the C library
     icu = 'i',           // ICU accepts every locale, so only a build without ICU fails
-    sort_order = 'v',    // provider, locale, the recorded version
+    sort_order = 'a',    // provider, locale, the recorded version
     dictionary = 'd',    // name, the library and symbol of its template's init function, options
     setting = 's',       // name, value
     preloading = 'p',    // the same for a setting that loads libraries
     foreign_table = 't', // file name
 };
 
-// The order puts each library directly before its functions.
+// The order puts each library directly before its functions. It begins with the sort orders, because the end of a long
+// list may get no result.
 using Requirements = std::set<std::string, std::less<>>;
 
 inline std::uint32_t key_of(std::string_view line) { return crc32c(0, line.data(), line.size()); }
