@@ -176,6 +176,24 @@ View look_at_one(Session &session, const std::string &schema) {
     return view;
 }
 
+// A server calls the defects of a later release "other". That forbids restarts, unless their member can name them.
+void name_later_defects(Cluster cluster, View &view) {
+    cluster.set_connect_timeout(2);
+    for (const DefectiveMember &member : defective_members(view.verdicts))
+        for (std::size_t row = 0; row < view.members.rows(); row++) {
+            if (view.members.text(row, "name") != member.name || member.codes.back() != "other")
+                continue;
+            try {
+                Connection own = cluster.connect(cli::address_of(view.members, row), Session::Kind::brief);
+                const std::string query = "SELECT pg_catalog.array_to_string(reasons, ',') AS codes FROM " + own.schema + "ha_fitness WHERE name = $1";
+                if (const auto codes = own.session.ask(query, {member.name}).get(0, "codes"))
+                    view.verdicts.own_codes[member.name] = *codes;
+            } catch (const Failure &) { // it need not let this role in
+                os::leave_if_stopped();
+            }
+        }
+}
+
 // Heartbeats carry the defects, which decide the health. The warnings of ha_health are known only to their member.
 std::vector<Trouble> troubles_of_others(Cluster &cluster, const View &view) {
     std::vector<Trouble> troubles;
@@ -367,6 +385,7 @@ View look(Cluster &cluster) {
         return good;
     };
     cluster.visit(knows_primary, Session::Kind::brief);
+    name_later_defects(cluster, *best);
     return *best;
 }
 

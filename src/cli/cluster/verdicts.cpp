@@ -101,7 +101,8 @@ std::vector<DefectiveMember> defective_members(const Verdicts &verdicts) {
     const Answer &rows = verdicts.rows;
     std::vector<DefectiveMember> members;
     for (std::size_t row = 0; row < rows.rows(); row++) {
-        const std::string codes = rows.text(row, "codes");
+        const auto own = verdicts.own_codes.find(rows.text(row, "name"));
+        const std::string codes = own != verdicts.own_codes.end() ? own->second : rows.text(row, "codes");
         if (codes.empty())
             continue;
         std::string text = rows.get(row, "detail").value_or("has a defect");

@@ -5,6 +5,7 @@
 
 #include "client/session.hpp"
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,9 @@ namespace pg_ha::cli {
 struct Verdicts {
     // The columns of ha_fitness, `codes` (its reasons, separated by commas) and `failover_seconds`.
     Answer rows{{}, {}};
+
+    // By member: its own `codes`, if the server is too old to name all of them.
+    std::map<std::string, std::string> own_codes;
 
     std::string json = "null";
 
