@@ -68,10 +68,10 @@ private:
 void Silence::note_output(std::string_view text, std::chrono::milliseconds now) {
     since_ = now;
     open_line_ += text;
-    // A step is printed in lower case, unlike a warning or a result.
+    // A step is printed in lower case, unlike a warning. A result or a remark is indented.
     for (std::size_t end = 0; (end = open_line_.find('\n')) != std::string::npos; open_line_.erase(0, end + 1))
         if (const std::size_t first = open_line_.find_first_not_of("[0123456789/] ");
-            std::islower(static_cast<unsigned char>(open_line_[first])) != 0)
+            open_line_[0] != ' ' && std::islower(static_cast<unsigned char>(open_line_[first])) != 0)
             step_ = shortened(std::string_view(open_line_).substr(first, end - first), step_bytes_max);
     if (const std::size_t end = open_line_.rfind('\r'); end != std::string::npos)
         open_line_.erase(0, end);

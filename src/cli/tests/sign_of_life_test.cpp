@@ -20,7 +20,7 @@ TEST(SignOfLife, FollowsEachSilenceButNoPrompt) {
     silence.note_output("\n", seconds(3600));
     EXPECT_EQ(silence.sign_of_life(seconds(3659)), "");
     EXPECT_EQ(silence.sign_of_life(seconds(3660)), "  still working after 3660 s: stop the server\n");
-    silence.note_output("[2/7] db1: copy the data\nWARNING:  a remark\n", seconds(3700));
+    silence.note_output("[2/7] db1: copy the data\nWARNING:  a remark\n  it took 1 s\n", seconds(3700));
     EXPECT_EQ(silence.sign_of_life(seconds(3760)), "  still working after 3760 s: db1: copy the data\n");
 }
 
