@@ -104,6 +104,7 @@ Fitness assess(const FitnessEvidence &evidence) {
 
     Fitness fitness;
     fitness.flush_unproven = evidence.probes.flush_unproven;
+    fitness.schema_unchecked = evidence.probes.schema_unchecked;
     if (evidence.standby) {
         add_standby_findings(evidence, findings);
         fitness.promotion_time = promotion_without_backlog + evidence.replay.backlog;

@@ -97,6 +97,9 @@ struct Probes {
 
     // On a primary, a write stalls. A standby sets this unless it has finished a flush during that stall.
     bool flush_unproven = false;
+
+    // A standby has not tried its schema since its start, or has a failure that it could not compare yet.
+    bool schema_unchecked = false;
 };
 
 // What a standby has measured about its replay.
@@ -166,6 +169,10 @@ struct Fitness {
 
     // See Probes. A release before 1.6 tests no flush, and never sets this.
     bool flush_unproven = false;
+
+    // See Probes. It is no defect, but a restart may have made the member forget one. A release before 1.6 never sets
+    // it.
+    bool schema_unchecked = false;
 
     bool has(Defect defect) const { return (defects & bit_of(defect)) != 0; }
     bool can_be_promoted() const { return candidacy == Candidacy::fit; }

@@ -33,11 +33,12 @@ bool leads_by(const Successor &one, const Successor &other, std::uint64_t bytes)
 }
 
 // The rules, most important first. Each element is true if that rule does not put `one` behind `other`.
-std::array<bool, 9> merits(const Successor &one, const Successor &other) {
+std::array<bool, 10> merits(const Successor &one, const Successor &other) {
     return {one.fitness.candidacy <= other.fitness.candidacy,
             !is_better_candidate(other.fitness, one.fitness),
             !leads_by(other, one, relayed_bytes_max),
             !opens_much_sooner(other.fitness, one.fitness),
+            !one.fitness.schema_unchecked || other.fitness.schema_unchecked,
             one.priority >= other.priority,
             weight_of_defects(one) <= weight_of_defects(other),
             !leads_by(other, one, clear_lead_bytes),

@@ -6,6 +6,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use PgHaCtl;
 use PgHaMounts;
 use PgHaSchemaHosts;
 use Test::More;
@@ -49,6 +50,10 @@ $cluster->expect_defects('london', 'a collation that no index uses is no defect'
 $cluster->restore_files('rome');
 
 my $differs = qq{rome collation_differs: has version 2.17 of the locale "$locale", but indexes were built with 2};
+
+# More of these tables fail on every host than a trial can report.
+in_shop('london', 'CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;'
+    . join '', map {"CREATE FOREIGN TABLE import$_ () SERVER files OPTIONS (filename 'missing$_');"} 1 .. 130);
 in_shop('london', q{CREATE INDEX late_names ON customers ((1)) WHERE name > 'm'});
 $cluster->expect_defects('london', 'the predicate of an index uses the default collation', $differs);
 in_shop('london', 'DROP INDEX late_names');
@@ -64,13 +69,36 @@ $cluster->wait_standby_of('london', 'paris');
 $cluster->expect_defects('paris', 'rome still has its defect', $differs);
 unlike($cluster->log_text('rome', $logged), qr/resolved: .*collation_differs/, '... and had it all the time');
 
+# A server of an earlier release calls a defect of a later one "other".
+my $ctl = PgHaCtl->new($cluster);
+my @at_paris = ('-d', $ctl->conninfo('paris'));
+$cluster->sql('paris', <<'END');
+CREATE OR REPLACE VIEW ha_fitness AS SELECT name, can_serve, can_be_promoted,
+    CASE WHEN pg_is_in_recovery() THEN reasons ELSE array_replace(reasons, 'collation_differs', 'other') END AS reasons,
+    detail, promotion_time, received_lag_bytes, replay_lag_bytes FROM ha_fitness_status()
+END
+$ctl->says(1, qr/! rome .*\(collation_differs\)/, 'pg_hactl asks the member itself', 'status', @at_paris);
+$cluster->sql('paris', 'CREATE OR REPLACE VIEW ha_fitness AS SELECT * FROM ha_fitness_status()');
+
+# A restart forgets the defect. rome restarts last before the switchover, and its trial is slow.
+$cluster->enlarge_synonyms('rome');
+$cluster->sql('rome', 'ALTER SYSTEM SET pg_ha.failover_priority = 200');
+for my $name (qw(paris rome)) {
+    $cluster->sql($name, q{ALTER SYSTEM SET max_files_per_process = 900});
+    $cluster->hurry($name);
+    $cluster->poll($name, 'SELECT count(*) FROM pg_settings WHERE pending_restart', 1, "$name needs a restart");
+}
+$ctl->says(0, qr/^london is the primary/m, 'a rolling restart does not switch over to rome',
+    qw(restart --rolling), @at_paris);
+$cluster->expect_defects('london', '... which has its defect again', $differs);
+
 ignore_on_rome('collation_differs, schema_fails');
 $cluster->expect_defects($_, "$_ sees that rome ignores it") for $cluster->names;
-my ($winner, $duplicates) = fail_over('paris', 'london');
+my ($winner, $duplicates) = fail_over('london', 'paris');
 is($winner, 'rome', 'control: without the defect, rome wins');
 cmp_ok($duplicates, '>', 0, '... and accepts keys twice');
 
 ignore_on_rome('');
-$cluster->expect_defects('rome', 'the status blames the primary, and not london', $differs);
+$cluster->expect_defects('rome', 'the status blames the primary, and not paris', $differs);
 ok($cluster->sql('rome', 'SELECT ha_is_primary()') eq 't', 'it keeps its role');
 done_testing();

@@ -46,6 +46,8 @@ constexpr const char *repeat_hint = "Run the same command again afterwards: it c
 // An interrupted run may have left a server in the middle of its restart.
 constexpr unsigned first_survey_timeout_s = 15;
 
+constexpr auto schema_check_timeout = std::chrono::seconds(30);
+
 constexpr auto usual_restart_time = std::chrono::seconds(5);
 
 bool has_primary(const Survey &survey) {
@@ -103,6 +105,7 @@ private:
     Survey wait_for_return(const Survey &before, const std::string &name);
 
     void print_plan(const Survey &survey);
+    void wait_for_schema_checks(const Survey &survey);
     bool relieve_primary();
 
     bool restart_in_place(const Address &address, bool lower_limits);
@@ -228,6 +231,19 @@ void RollingRestart::print_plan(const Survey &survey) {
         else if (const std::string lost = step ? slots_lost_in_failover(cluster_).names : ""; !lost.empty())
             std::cout << "  logical replication slots that would be lost with the switchover: " << lost << std::endl;
     }
+}
+
+// A restarted standby has forgotten the defects of its schema, and the choice of the successor depends on them.
+void RollingRestart::wait_for_schema_checks(const Survey &survey) {
+    std::string name;
+    const auto all_are_checked = [&] {
+        os::leave_if_stopped();
+        name = unchecked_standby(cluster_, survey);
+        return name.empty();
+    };
+    if (!poll_until(schema_check_timeout, all_are_checked))
+        std::cerr << "WARNING:  " << name << " has not finished its schema check, so it may lack files or sort text "
+                  << "differently\nHINT:  Run \"pg_hactl status\" after the restart." << std::endl;
 }
 
 // Returns false if the primary needs its higher limits to follow a standby. Its shutdown then causes the switchover.
@@ -427,10 +443,16 @@ int RollingRestart::run() {
     const OwnValues own = last && last->kind == StepKind::restart ? warn_of_own_values(cluster_, survey) : OwnValues{};
     if (options_.dry_run)
         return exit_done;
+    bool awaits_checks = true;
     for (survey = wait_for_step(); const std::optional<Step> step = step_in(survey); survey = wait_for_step()) {
         refuse_unequal_limits(survey.servers);
-        if (step->kind == StepKind::lower_limits || !survey.server(step->name).primary || !relieve_primary())
+        const bool switches_over = step->kind != StepKind::lower_limits && survey.server(step->name).primary;
+        if (switches_over && awaits_checks) {
+            wait_for_schema_checks(survey);
+            awaits_checks = false; // the next survey shows what they have found
+        } else if (!switches_over || !relieve_primary()) {
             take(survey, *step);
+        }
     }
     const std::string left_behind = values_left_behind(cluster_, survey, own);
     std::cout << "done: " << restarted_.size() << " restarted" << left_behind << std::endl;

@@ -110,6 +110,28 @@ Survey take_survey(Cluster &cluster) {
     return survey;
 }
 
+// Each standby is asked itself, because an older server does not pass that state on.
+std::string unchecked_standby(Cluster &cluster, const Survey &survey) {
+    const auto row_on = [&](const RollingServer &asked, const std::string &name) {
+        Connection member = cluster.connect(survey.postmasters.at(asked.name).address, Session::Kind::brief);
+        const std::string query = "SELECT 'schema_unchecked' = ANY (reason_codes) AS unchecked, can_be_promoted FROM " +
+                                  member.schema + "ha_members JOIN " + member.schema +
+                                  "ha_fitness USING (name) WHERE name = $1";
+        return member.session.try_ask(query, {name}).value_or(Answer({}, {}));
+    };
+    for (const RollingServer &server : survey.servers) {
+        if (server.primary || !server.may_lead)
+            continue;
+        const Answer own = row_on(server, server.name);
+        if (own.is_true(0, "unchecked"))
+            return server.name;
+        if (own.text(0, "can_be_promoted") == "f" &&
+            row_on(*survey.primary(), server.name).is_true(0, "can_be_promoted"))
+            return server.name;
+    }
+    return "";
+}
+
 std::string start_time_of(Cluster &cluster, const Address &address) {
     return cluster.connect(address, Session::Kind::brief).session.value(start_time_query);
 }

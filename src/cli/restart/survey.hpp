@@ -34,6 +34,10 @@ struct Survey {
 // Throws Failure if a data member cannot be queried.
 Survey take_survey(Cluster &cluster);
 
+// A possible successor whose schema check has no result yet, or none that the primary knows. Empty if there is none.
+// Throws Failure.
+std::string unchecked_standby(Cluster &cluster, const Survey &survey);
+
 // As Postmaster::started. Throws Failure.
 std::string start_time_of(Cluster &cluster, const Address &address);
 

@@ -22,6 +22,7 @@ TEST(SuccessorOrder, FitnessComesBeforePriorityAndPriorityBeforeMinorDefects) {
         {id(5), 100, verdict_with({Defect::cannot_archive, Defect::would_not_start})},
         {id(4), 100, verdict_with({Defect::certificate_expired})},
         {id(10), 100, verdict_with({Defect::lacks_slots, Defect::cannot_archive})},
+        {id(11), 250, assess({.probes = {.schema_unchecked = true}, .standby = true})},
         {id(3), 300, verdict_with({Defect::collation_differs})},
         {id(2), 400, verdict_with({Defect::data_damaged})},
         {id(1), 500, verdict_with({Defect::disk_hangs})},

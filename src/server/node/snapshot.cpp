@@ -36,6 +36,8 @@ void fill_verdict(const MemberStatus &from, MemberRow *row) {
     row->has_verdict = true;
     row->can_serve = from.fitness->can_serve;
     row->can_be_promoted = local.in_recovery && from.fitness->can_be_promoted();
+    if (from.fitness->schema_unchecked)
+        put(row->reason_codes, from.reason_codes + (from.reason_codes.empty() ? "" : ",") + "schema_unchecked");
     put(row->defects, defect_codes(*from.fitness));
     put(row->defect_detail, from.fitness->detail);
     if (local.in_recovery)

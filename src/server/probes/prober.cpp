@@ -102,15 +102,14 @@ void Prober::compare_schema(const Status &status) {
         schema_version_ = version;
         schema_.take_report(report);
     }
-    if (RecoveryInProgress()) {
-        schema_.hear_primary(outside_board().said_by(status.primary), boot_now_ns());
-    } else {
-        std::vector<Outside> standbys;
-        for (const MemberStatus &row : status.members)
-            if (!row.self)
-                standbys.push_back(outside_board().said_by(row.member.id));
-        schema_.hear_standbys(standbys, boot_now_ns());
-    }
+    std::vector<Outside> others;
+    for (const MemberStatus &row : status.members)
+        if (!row.self)
+            others.push_back(outside_board().said_by(row.member.id));
+    if (RecoveryInProgress())
+        schema_.hear_primary(outside_board().said_by(status.primary), others, boot_now_ns());
+    else
+        schema_.hear_standbys(others, boot_now_ns());
     pg_atomic_write_u64(&shared->trial_wanted_ns, schema_.trial_wanted_ns(RecoveryInProgress(), boot_now_ns()));
 }
 
@@ -136,6 +135,7 @@ Probes Prober::results(bool standby) const {
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
     probes.flush_time = flushes_.finished();
     probes.ignored = ignored_defects();
+    probes.schema_unchecked = standby && !schema_.has_compared(probes.ignored);
     const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
     if (health == PostmasterHealth::hangs)
         probes.findings.push_back({Defect::postmaster_hangs, "accepts no connections: its postmaster hangs"});

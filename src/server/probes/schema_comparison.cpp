@@ -22,6 +22,10 @@ bool is_missing_software(Defect defect) {
     return defect == Defect::missing_extension || defect == Defect::missing_locale;
 }
 
+bool is_of_sort_order(const SchemaFailure &failure) {
+    return static_cast<Defect>(failure.finding.defect) == Defect::collation_differs;
+}
+
 // A library that needs a transaction ends every trial that gets as far as loading it. That is no worse than an error.
 bool differs_from_primary(const SchemaFailure &own, std::uint32_t theirs) {
     if (theirs == outcome_installed)
@@ -39,7 +43,15 @@ void SchemaComparison::hear(std::set<SchemaResult> results, std::uint64_t now_ns
     heard_ = std::move(results);
 }
 
-void SchemaComparison::hear_primary(const Outside &primary, std::uint64_t now_ns) {
+// An older primary tries no collation, so during an update the standbys compare those with each other.
+bool SchemaComparison::needs_from_standby(const SchemaResult &theirs) const {
+    for (const SchemaFailure &own : failures_)
+        if (own.result.key == theirs.key)
+            return is_of_sort_order(own);
+    return is_failure(theirs.outcome);
+}
+
+void SchemaComparison::hear_primary(const Outside &primary, const std::vector<Outside> &others, std::uint64_t now_ns) {
     std::set<SchemaResult> results;
     if (primary.schema) {
         results.insert(primary.schema->begin(), primary.schema->end());
@@ -51,9 +63,14 @@ void SchemaComparison::hear_primary(const Outside &primary, std::uint64_t now_ns
     } else if (primary.requirements) {
         for (const std::string &line : lines_of(*primary.requirements))
             results.insert({key_of(line), outcome_installed});
+        for (const Outside &other : others)
+            for (const SchemaResult &theirs : other.schema.value_or(std::vector<SchemaResult>{}))
+                if (needs_from_standby(theirs))
+                    results.insert(theirs);
     } else {
         return;
     }
+    primary_is_older_ = !primary.schema;
     hear(std::move(results), now_ns);
 }
 
@@ -74,10 +91,23 @@ void SchemaComparison::take_report(const SchemaReport &report) {
         confirmed_ = heard_;
 }
 
+bool SchemaComparison::has_compared(DefectSet ignored) const {
+    const auto is_settled = [&](const SchemaFailure &own) {
+        if ((ignored & bit_of(static_cast<Defect>(own.finding.defect))) != 0)
+            return true;
+        // An older primary sends its list unasked, and answers nothing else.
+        if (primary_is_older_ && !is_of_sort_order(own))
+            return heard_ == confirmed_;
+        return std::ranges::count(confirmed_, own.result.key, &SchemaResult::key) > 0;
+    };
+    return tried_ns_ != 0 && std::ranges::all_of(failures_, is_settled);
+}
+
 // A standby that lacks software serves no clients, so it repeats even an expensive trial.
 std::uint64_t SchemaComparison::trial_wanted_ns(bool standby, std::uint64_t now_ns) const {
     const std::uint64_t repeat_ns = tried_ns_ + std::chrono::nanoseconds(trial_interval).count();
-    const bool repeats = now_ns > repeat_ns && std::ranges::any_of(findings(standby), is_missing_software, &Finding::defect);
+    const bool repeats =
+        now_ns > repeat_ns && std::ranges::any_of(findings(standby), is_missing_software, &Finding::defect);
     return std::max(heard_ns_, repeats ? repeat_ns : 0);
 }
 

@@ -19,18 +19,22 @@ inline constexpr Duration trial_interval = std::chrono::seconds(10);
 class SchemaComparison {
 public:
     // Without a call, the last primary's results count, since they matter most in an election.
-    void hear_primary(const Outside &primary, std::uint64_t now_ns);
+    void hear_primary(const Outside &primary, const std::vector<Outside> &others, std::uint64_t now_ns);
     void hear_standbys(const std::vector<Outside> &standbys, std::uint64_t now_ns);
     void take_report(const SchemaReport &report);
 
     // A trial that starts after this time is needed.
     std::uint64_t trial_wanted_ns(bool standby, std::uint64_t now_ns) const;
 
+    // False before the first trial, and while a failure may still turn out to be a defect that is not `ignored`.
+    bool has_compared(DefectSet ignored) const;
+
     std::vector<Finding> findings(bool standby) const;
     void tell(Outside &own, bool standby) const;
 
 private:
     void hear(std::set<SchemaResult> results, std::uint64_t now_ns);
+    bool needs_from_standby(const SchemaResult &theirs) const;
 
     std::vector<SchemaFailure> failures_;
     std::vector<std::uint32_t> passed_;
@@ -38,6 +42,7 @@ private:
     std::set<SchemaResult> heard_, confirmed_;
     std::uint64_t heard_ns_ = 0;
     std::uint64_t tried_ns_ = 0;
+    bool primary_is_older_ = false; // of release 1.5 or earlier
 };
 
 } // namespace pg_ha

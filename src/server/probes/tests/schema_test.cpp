@@ -33,7 +33,7 @@ struct TryingMember {
     }
     void hear(const Outside &other) {
         if (standby)
-            comparison.hear_primary(other, ++now);
+            comparison.hear_primary(other, {}, ++now);
         else
             comparison.hear_standbys({other}, ++now);
     }
@@ -142,6 +142,36 @@ TEST(SchemaComparison, AnOlderPrimaryProvesOnlyThatItHasTheFilesOnItsList) {
     lacking.hear(older);
     lacking.try_library();
     EXPECT_TRUE(lacking.defects().empty());
+}
+
+TEST(SchemaComparison, AStandbyIsUncheckedUntilEachFailureHasAnAnswer) {
+    TryingMember primary{.standby = false}, passing, failing{.outcome = 7};
+    EXPECT_FALSE(passing.comparison.has_compared(0));
+    passing.try_library();
+    EXPECT_TRUE(passing.comparison.has_compared(0)) << "it needs no primary";
+    failing.try_library();
+    EXPECT_FALSE(failing.comparison.has_compared(0));
+    EXPECT_TRUE(failing.comparison.has_compared(bit_of(failing.defect)));
+    settle_trials(primary, failing);
+    EXPECT_TRUE(failing.comparison.has_compared(0));
+}
+
+TEST(SchemaComparison, UnderAnOlderPrimaryTheStandbysCompareOnlyTheirCollations) {
+    Outside older;
+    older.requirements = "";
+    for (const Defect defect : {Defect::collation_differs, Defect::missing_extension})
+        for (const std::uint32_t others_outcome : {outcome_passed, 7U}) {
+            TryingMember standby{.outcome = 7, .defect = defect}, other{.outcome = others_outcome, .defect = defect};
+            for (int round = 0; round < 3; round++)
+                for (const auto &[one, heard] : {std::pair{&standby, &other}, {&other, &standby}}) {
+                    one->comparison.hear_primary(older, {heard->word()}, ++one->now);
+                    one->try_library();
+                }
+            const bool differs = defect == Defect::collation_differs && others_outcome == outcome_passed;
+            EXPECT_EQ(standby.defects().size(), differs ? 1U : 0U);
+            EXPECT_TRUE(other.defects().empty());
+            EXPECT_TRUE(standby.comparison.has_compared(0) && other.comparison.has_compared(0));
+        }
 }
 
 TEST(SchemaComparison, OnlyAStandbyThatLacksSoftwareRequestsPeriodicTrials) {
