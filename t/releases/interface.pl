@@ -34,6 +34,7 @@ my %changed_since = (
     '1.3' => [@timeouts],
     '1.4' => [@timeouts],
     '1.5' => [],
+    '1.6' => [],
 );
 my %released =
     map { $_ => [ split /\n/, PgHaCluster::from_tree("test/releases/$_/interface.txt") ] } keys %changed_since;
@@ -219,7 +220,7 @@ for my $version (sort keys %released) {
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
 my %scripts = map { $_ => 1 } grep { /^script / } map { @$_ } values %released;
-is(scalar keys %scripts, 9, 'the released SQL scripts are recorded, each with one checksum');
+is(scalar keys %scripts, 10, 'the released SQL scripts are recorded, each with one checksum');
 is_deeply([ grep { !$present{$_} } sort keys %scripts ], [], 'no released SQL script has changed');
 
 # -- negative control
