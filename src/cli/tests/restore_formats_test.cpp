@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The journals, requests and replies of a restore and of an upgrade between releases: 1.2 to 1.5, whose bytes are in
+// The journals, requests and replies of a restore and of an upgrade between releases: 1.2 to 1.6, whose bytes are in
 // test/releases; this one; and a later one.
 #include "client/failure.hpp"
 #include "os/files.hpp"
 #include "procedure_samples_1_4.hpp"
 #include "procedure_samples_1_5.hpp"
+#include "procedure_samples_1_6.hpp"
 
 #include <gtest/gtest.h>
 
@@ -63,6 +64,7 @@ TEST(RestoreFormats, ReleasesSince1_3AndThisOneReadEachOthersRestoresAndUpgrades
     samples::for_each_upgrade_record_of_1_3(comparison_with("1.3"));
     samples::for_each_procedure_record_of_1_4(comparison_with("1.4"));
     samples::for_each_procedure_record_of_1_5(comparison_with("1.5"));
+    samples::for_each_procedure_record_of_1_6(comparison_with("1.6"));
 }
 
 TEST(RestoreFormats, AnOptionalKeyIsReadInBothDirections) {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Members of the last release and of this one live in one cluster while it is updated, and again if the update is taken
-// back.  test/releases holds what releases 1.0 to 1.5 have written.  New fields may come, but what one says and stores has to
+// back.  test/releases holds what releases 1.0 to 1.6 have written.  New fields may come, but what one says and stores has to
 // be read and written here as it does it: then it can do the same with ours, which it reads as far as it knows.
 #include "driver/codec.hpp"
 #include "driver/outside.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
+#include "os/files.hpp"
 #include "wire.pb.h"
 
 #include <google/protobuf/io/coded_stream.h>
@@ -29,6 +30,7 @@ const std::string release_1_2 = PG_HA_SOURCE_DIR "/test/releases/1.2";
 const std::string release_1_3 = PG_HA_SOURCE_DIR "/test/releases/1.3";
 const std::string release_1_4 = PG_HA_SOURCE_DIR "/test/releases/1.4";
 const std::string release_1_5 = PG_HA_SOURCE_DIR "/test/releases/1.5";
+const std::string release_1_6 = PG_HA_SOURCE_DIR "/test/releases/1.6";
 
 std::string content_of(const std::string &path) {
     std::ifstream in(path, std::ios::binary);
@@ -155,6 +157,77 @@ TEST_F(LastRelease, TheFailedLoginTheCheckpointAndTheSuccessorOf1_5AreRead) {
     expected.checkpoint_redo = Lsn{0x5000028};
     expected.successor = NodeId{3};
     EXPECT_EQ(outside_in_heartbeat_of(release_1_5), expected);
+}
+
+// Throws if the heartbeat is unreadable.
+MemberReport sender_of_heartbeat(const std::string &path) {
+    return std::get<Heartbeat>(decode_message(content_of(path)).value().body).self;
+}
+
+TEST_F(LastRelease, TheDefectsOf1_6KeepTheirBits) {
+    unsigned bit = 26;
+    for (const Defect defect : {Defect::certificate_expired, Defect::wraparound_near, Defect::schema_fails,
+                                Defect::collation_differs, Defect::copy_running, Defect::lacks_slots})
+        EXPECT_EQ(bit_of(defect), DefectSet{1} << bit++);
+}
+
+// Bit 40 stands for a defect of a later release.
+TEST_F(LastRelease, TheHeartbeatOfAPrimaryOf1_6IsRead) {
+    const MemberReport sender = sender_of_heartbeat(release_1_6 + "/heartbeat");
+    const DefectSet defects = bit_of(Defect::certificate_expired) | bit_of(Defect::wraparound_near) |
+                              bit_of(Defect::copy_running) | DefectSet{1} << 40;
+    EXPECT_EQ(sender.fitness, (Fitness{.defects = defects, .detail = "is near wraparound", .flush_unproven = true}));
+
+    Outside expected;
+    expected.resources.set(Resource::backup_seconds, 5400);
+    expected.schema = {{0x7941d5c0, outcome_passed}, {0x689bbe83, 0xfffffffe}};
+    expected.logical_slots = {.for_failover = {1, 0xf0000002}, .at_risk = "audit, feed"};
+    EXPECT_EQ(outside_board().said_by(sender.id), expected);
+}
+
+TEST_F(LastRelease, TheHeartbeatOfAStandbyOf1_6IsRead) {
+    const MemberReport sender = sender_of_heartbeat(release_1_6 + "/standby_heartbeat");
+    const Fitness fitness = {
+        .defects = bit_of(Defect::schema_fails) | bit_of(Defect::collation_differs) | bit_of(Defect::lacks_slots),
+        .detail = "sorts text differently",
+        .candidacy = Candidacy::last_resort,
+        .schema_unchecked = true};
+    EXPECT_EQ(sender.fitness, fitness);
+
+    Outside expected;
+    expected.schema = {{0x7941d5c0, outcome_unfinished}, {0x1d3b1bf1, 0x436a51f6}};
+    expected.logical_slots = {.copies = {0xf0000002}, .synchronizes = true};
+    EXPECT_EQ(outside_board().said_by(sender.id), expected);
+}
+
+TEST_F(LastRelease, TheJournalOfAJoinOf1_6IsReadCompletely) {
+    const std::string data = "/var/lib/postgresql/15/main";
+    const RejoinJournal journal = read_rejoin_journal(release_1_6);
+    EXPECT_EQ(journal.phase, RejoinPhase::requested);
+    EXPECT_EQ(journal.data_directory, data);
+    EXPECT_EQ(journal.old_server, data + ".before_join");
+    EXPECT_EQ(journal.extension_files, "base/5/16390,base/5/16395");
+    using Texts = std::map<std::string, std::string>;
+    EXPECT_EQ(journal.candidates, (Texts{{"db1", "host='db1' port='5432' user='ha_replicator'"}}));
+    const std::string secret = "cluster " + std::string(32, '1') + "\nsecret " + std::string(64, '2') + "\n";
+    EXPECT_EQ(journal.files, (Texts{{"/etc/postgresql/15/main/site rules.conf", "host all all samenet md5\n"},
+                                    {data + ".pg_ha/password", "*:*:*:ha_replicator:not\\:a password\n"},
+                                    {data + ".pg_ha/secret", secret},
+                                    {data + "/postgresql.auto.conf", "pg_ha.node_name = 'db2'\n"}}));
+    write_rejoin_journal(directory_, journal);
+    EXPECT_EQ(content_of(directory_ + "/rejoin"), content_of(release_1_6 + "/rejoin"));
+}
+
+// With another checksum, pg_ha_rejoin would give up a join that was requested before an update.
+TEST_F(LastRelease, TheFilesBeforeAJoinOf1_6HaveTheSameChecksum) {
+    const RejoinJournal journal = read_rejoin_journal(release_1_6);
+    RejoinJournal moved;
+    for (const auto &[path, text] : journal.files)
+        moved.files[directory_ + path] = text;
+    const std::string data = directory_ + journal.data_directory;
+    fs::create_directories(data);
+    os::write_file(data + "/postgresql.auto.conf", "work_mem = '8MB'\n");
+    EXPECT_EQ(checksum_of_files(moved), journal.files_before);
 }
 
 // The files are those of a real server that was rewound after a failover.

@@ -303,8 +303,10 @@ TEST_F(SessionScene, ASessionThatAnEarlierReleaseHasExportedIsImported) {
     report(routing::CustomSetting{"app.tenant"});
     ask(parse("s", "WRITE 1") + message('S'));
     const SessionState &expected = session.core().conversation().state();
-    const std::map<std::string, routing::Mobility> mobilities = {{"1.3", {}},
-                                                                 {"1.4", {.may_replay = true, .reuses_plans = true}}};
+    const std::map<std::string, routing::Mobility> mobilities = {
+        {"1.3", {}},
+        {"1.4", {.may_replay = true, .reuses_plans = true}},
+        {"1.6", {.may_replay = true, .ends_with_transaction = true}}};
     for (const auto &[release, mobility] : mobilities) {
         SCOPED_TRACE(release);
         const std::string path = PG_HA_SOURCE_DIR "/test/releases/" + release + "/exported_session";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Router messages and commit marks between releases: 1.2 to 1.5, whose bytes are in test/releases; this one; and
+// Router messages and commit marks between releases: 1.2 to 1.6, whose bytes are in test/releases; this one; and
 // a later one, whose records have one more field.
 #include "routing/commit_mark.hpp"
-#include "samples_1_4.hpp"
+#include "samples_1_6.hpp"
 
 #include <gtest/gtest.h>
 
@@ -116,6 +116,7 @@ void for_each_record_since_1_3(auto visit) {
     };
     check_release("1.3", [](auto check) { samples::for_each_record_of_1_3(check); });
     check_release("1.4", [](auto check) { samples::for_each_record_of_1_4(check); });
+    check_release("1.6", [](auto check) { samples::for_each_record_of_1_6(check); });
 }
 
 TEST(ReleasesSince1_3, TheirRecordsAreReadWhole) {
@@ -136,6 +137,20 @@ TEST(ReleasesSince1_3, OurRecordsBeginWithTheirBytes) {
             EXPECT_EQ(samples::bytes_with_kind(sample).substr(0, theirs.size()), theirs);
         }
     });
+}
+
+// Equal bytes do not show that each value has reached its own field.
+TEST(Release1_6, ItsNewFieldsAreRead) {
+    const std::map<std::string, std::string> records = written_by("1.6", "router_records");
+    Mobility mobility;
+    ASSERT_TRUE(decode_message(records.at("Mobility.ends_with_transaction"), mobility));
+    EXPECT_EQ(mobility, (Mobility{.idle_timeout_ms = 8000, .ends_with_transaction = true}));
+    ASSERT_TRUE(decode_message(records.at("Mobility.hidden_pin"), mobility));
+    EXPECT_EQ(mobility, (Mobility{.pin = Pin::listen, .hidden_pin = Pin::unlogged_tables}));
+    PoolFigures figures;
+    ASSERT_TRUE(decode_fields(records.at("PoolFigures"), figures));
+    EXPECT_EQ(figures.pinned_clients, 6U);
+    EXPECT_TRUE(figures.is_paused);
 }
 
 TEST(LaterRelease, ItReadsOlderRecordsWithADefault) {
