@@ -122,6 +122,9 @@ for my $attempt (1, 2) {
     launch('london', [], @arguments, map { ('-c', $_) } 'unix_socket_group=absent', 'temp_buffers=5MB');
     wait_end(qr/group "absent" does not exist/, "an argument prevents start $attempt");
 }
+PgHaCluster::write_file("$dir/bad_hba.conf", "nonsense\n");
+launch('london', [], @arguments, map { ('-c', $_) } "hba_file=$dir/bad_hba.conf", 'temp_buffers=5MB');
+wait_end(qr/could not load/, 'another argument ends a later phase of the start');
 for my $name ($cluster->names) {
     $cluster->describe_run($name, []);
     s/^pg_ha\.port=.*/jit=off/ for @{ $cluster->node($name)->{command} };

@@ -21,8 +21,8 @@ const std::set<std::string> settings_of_identity = {"pg_ha.node_name",   "pg_ha.
 
 std::string record_file(const LocalServer &server) { return server.directory + ".arguments"; }
 
-// The postmaster writes this file once it has its shared memory and its sockets.
-std::string proof_of_start(const LocalServer &server) { return server.directory + "/postmaster.opts"; }
+// The first session after a start writes this cache, which each start removes anyway.
+std::string proof_of_start(const LocalServer &server) { return server.directory + "/global/pg_internal.init"; }
 
 } // namespace
 
