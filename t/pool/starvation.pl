@@ -14,7 +14,7 @@ use PgHaWire qw(extended message parse run_prepared simple sync);
 use Test::More;
 
 my $cluster = PgHaCluster->new(nodes => ['london'],
-    settings => "pg_ha.lease_duration = '10s'\nmax_prepared_transactions = 1\n");
+    settings => "pg_ha.lease_duration = '10s'\nmax_prepared_transactions = 1\nmax_connections = 50\n");
 $cluster->start_first;
 my $direct_port = $cluster->node('london')->{port};
 my $admin = PgHaWire->new($direct_port)->must(<<'END');
@@ -264,6 +264,23 @@ restart(9, qw(--max-backends 4));
     $cluster->poll('london', 'SELECT kept_backends, idle_backends FROM ha_pools', '1|3',
         'kept and idle backends have all places');
     is($worker->query('SELECT 1'), $served, 'a client takes the place of an idle backend of its own pool');
+}
+
+
+restart(30, qw(--max-backends 20));
+{
+    my $worker = $pool->client(options => '-c statement_timeout=1h');
+    my ($web, @listeners) = ($pool->clients(19), $pool->clients(2, user => 'batch'));
+    $admin->must("SELECT pg_terminate_backend(pid) $of_clients");
+    wait_for_backends(0);
+    $web->must('BEGIN', 'SELECT 1');
+    $_->must('LISTEN jobs') for @listeners;
+    $web->must('COMMIT');
+    $cluster->poll('london', 'SELECT sum(kept_backends), sum(idle_backends) FROM ha_pools', '20|1',
+        'kept backends alone reach the limit');
+    $worker->put(simple('SELECT 1'));
+    ok(!$worker->has_input(1), 'a client with other options then waits');
+    is($web->query('SELECT 1'), $served, 'but the pool keeps its last shared backend');
 }
 
 done_testing();

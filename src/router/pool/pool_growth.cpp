@@ -137,7 +137,7 @@ bool ServerPools::make_room(Group &needy) {
     };
     // The clients of this pool would keep the spare places too, so its groups can only exchange their places.
     while (needy.pool.kept >= spare_places() && kept_ + needy.pool.shared >= configured_max())
-        if (!take_place(groups_of(&needy.pool)))
+        if (kept_ >= configured_max() || !take_place(groups_of(&needy.pool)))
             return false;
     while (!pool_has_room(needy))
         if (!take_from_others(needy, groups_of(&needy.pool)))
