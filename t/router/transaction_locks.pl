@@ -172,6 +172,17 @@ wait_for_standbys();
     $primary = $cluster->wait_primary(others());
     is($job->answer, $ended, 'the switchover has not waited for the job');
     wait_for_standbys();
+
+    my ($forgotten, $migrating) = (session(with_row(1)), session(with_lock(4), 'SAVEPOINT s'));
+    $cluster->poll($primary, $count_row_locks, 2, 'a row lock and a migration idle');
+    my $log = $cluster->log_size($primary);
+    $operator = direct(q{SET pg_ha.lock_holder_timeout = '5s'}, 'SET log_min_messages = notice');
+    $operator->put(simple('SELECT ha_switchover()'));
+    $cluster->wait_log($primary, qr/NOTICE: .*waits, because .* cannot carry/,
+        'after the wait for row locks, the migration gets a wait of its own', $log, 20);
+    $migrating->query('ROLLBACK');
+    $primary = $cluster->wait_primary(others());
+    wait_for_standbys();
 }
 
 # -- a refusal
@@ -328,7 +339,7 @@ $ctl->says(0, qr/is the primary/, 'the operator overrides the refusal', qw(switc
 $primary = $cluster->wait_primary(others());
 safety(is($_->answer, $ended, 'the session of a holder ends at once')) for @holders;
 like($holders[0]->error('D'), qr/advisory locks, locks from LOCK TABLE/, 'with the reason');
-is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 4, 'and is counted');
+is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 5, 'and is counted');
 is($flyway->query('COMMIT'), $committed, 'a holder that can be carried survives');
 
 # -- holders that do not arrive in time

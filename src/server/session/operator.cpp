@@ -133,9 +133,11 @@ const char *obstacle_of_lock_holders(Holders holders) {
 }
 
 // Row locks refuse no switchover, so this wait ends at the deadline without an error.
-void wait_for_row_locks(TimestampTz began_before, TimestampTz deadline) {
+void wait_for_row_locks() {
+    const TimestampTz began_before = GetCurrentTimestamp();
+    const TimestampTz deadline = TimestampTzPlusMilliseconds(began_before, guc_lock_holder_timeout_ms);
     const SessionSlot *holder = find_row_lock_holder(began_before);
-    if (holder == nullptr || guc_end_lock_holders || GetCurrentTimestamp() >= deadline)
+    if (holder == nullptr || guc_end_lock_holders || guc_lock_holder_timeout_ms == 0)
         return;
     ereport(NOTICE, (errmsg("the switchover waits, because %s holds row locks", name_of_holder(*holder).text)));
     while (find_row_lock_holder(began_before) != nullptr && GetCurrentTimestamp() < deadline)
@@ -145,10 +147,8 @@ void wait_for_row_locks(TimestampTz began_before, TimestampTz deadline) {
 // No client is held meanwhile, because a holder may be waiting for any other transaction. The wait ends at a moment
 // without such holders, or when all of them have been short for as long as a drain takes.
 void wait_for_lock_holders() {
-    const TimestampTz began = GetCurrentTimestamp();
-    const TimestampTz deadline = TimestampTzPlusMilliseconds(began, guc_lock_holder_timeout_ms);
-    wait_for_row_locks(began, deadline);
     TimestampTz short_since = GetCurrentTimestamp();
+    const TimestampTz deadline = TimestampTzPlusMilliseconds(short_since, guc_lock_holder_timeout_ms);
     for (bool has_announced = false; obstacle_of_lock_holders(Holders::all) != nullptr; pause_briefly()) {
         const TimestampTz now = GetCurrentTimestamp();
         if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {
@@ -208,6 +208,7 @@ const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     const char *successor = require_successor(target);
     const bool has_slots = copy_slots_before_switchover(successor);
     const bool is_prepared = checkpoint_before_switchover(successor);
+    wait_for_row_locks();
     wait_for_lock_holders();
     // Among equal standbys, the core would choose the one that happens to be ahead by now.
     if ((is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
