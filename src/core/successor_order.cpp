@@ -59,8 +59,9 @@ const Successor *first_of(const std::vector<Successor> &successors) {
 }
 
 bool is_worth_waiting_for(const Successor &one, const Successor &other) {
-    return one.fitness.can_be_promoted() && weight_of_defects(one) < weight_of_defects(other) &&
-           goes_before(one, other);
+    const bool other_may_hide_defects = other.fitness.schema_unchecked && !one.fitness.schema_unchecked;
+    const bool is_sounder = other_may_hide_defects || weight_of_defects(one) < weight_of_defects(other);
+    return one.fitness.can_be_promoted() && is_sounder && goes_before(one, other);
 }
 
 } // namespace pg_ha

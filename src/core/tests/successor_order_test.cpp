@@ -43,6 +43,13 @@ TEST(SuccessorOrder, AMemberThatIsFarBehindOrSlowIsNotWorthWaitingFor) {
     EXPECT_FALSE(is_worth_waiting_for(flawless, flawed));
 }
 
+TEST(SuccessorOrder, AnUncheckedMemberWaitsForACheckedOne) {
+    const Fitness restarted = assess({.probes = {.schema_unchecked = true}, .standby = true});
+    const Successor unchecked = {id(1), 100, restarted, position(1, 3)};
+    EXPECT_TRUE(is_worth_waiting_for({id(2), 100, verdict_with({}), position(1, 2)}, unchecked));
+    EXPECT_FALSE(is_worth_waiting_for({id(2), 200, restarted, position(1, 2)}, unchecked));
+}
+
 TEST(ResignationBackoff, ItBeginsWithAFailoverAndLastsWhileTheDefectRecurs) {
     const Fitness stalled = verdict_with({Defect::disk_hangs});
     const auto minute = [](int n) { return Instant{std::chrono::minutes(n)}; };
