@@ -38,6 +38,31 @@ sub fail_over {
     return ($winner, $added =~ tr/1//);
 }
 
+# A primary of an earlier release calls a later defect "other", and would choose that standby for its priority.
+{
+    my $ctl = PgHaCtl->new($cluster);
+    $cluster->sql('paris', 'ALTER SYSTEM SET pg_ha.failover_priority = 200');
+    $cluster->sql('london', 'ALTER SYSTEM SET max_files_per_process = 800');
+    $cluster->hurry($_) for qw(london paris);
+    $cluster->poll('london', 'SELECT count(*) FROM pg_settings WHERE pending_restart', 1, 'london needs a restart');
+    $cluster->poll('london', 'SELECT max(priority) FROM ha_members', 200, 'paris has the highest priority');
+    $cluster->sql('london', <<'END');
+CREATE OR REPLACE VIEW ha_fitness AS SELECT name, can_serve, can_be_promoted, CASE WHEN name = 'paris'
+    AND current_setting('pg_ha.node_name') = 'london' THEN '{other}' ELSE reasons END AS reasons,
+    detail, promotion_time, received_lag_bytes, replay_lag_bytes FROM ha_fitness_status()
+END
+    my @at_london = ('-d', $ctl->conninfo('london'));
+    $ctl->says(0, qr/WARNING: +paris/, 'a dry run warns of that successor', qw(switchover --dry-run), @at_london);
+    $ctl->says(0, qr/^rome is the primary/m, 'a rolling restart chooses another', qw(restart --rolling), @at_london);
+    $cluster->sql('rome', 'CREATE OR REPLACE VIEW ha_fitness AS SELECT * FROM ha_fitness_status()');
+    $cluster->sql('paris', 'ALTER SYSTEM RESET pg_ha.failover_priority');
+    $cluster->hurry('paris');
+    $cluster->wait_whole;
+    $cluster->switch_over('rome', 'london');
+    $cluster->wait_primary('london');
+    $cluster->wait_whole;
+}
+
 # The missing dictionary shows that rome has checked this database.
 $cluster->sql('london', "CREATE DATABASE shop TEMPLATE template0 LOCALE '$locale'");
 $cluster->hide_file('rome', 'dictionaries', 'synonym_sample.syn');

@@ -116,7 +116,8 @@ std::vector<std::string> warn_of_readiness(Connection &server, const std::string
     if (!cluster)
         return warnings;
     for (const DefectiveMember &member : defective_members(read_verdicts(server.session, server.schema, *cluster))) {
-        const auto code = std::ranges::find_if(member.codes, [&](const std::string &one) { return is_readiness_code(one) && one != expected_defect; });
+        const auto is_notable = [&](const std::string &one) { return one == "other" || (is_readiness_code(one) && one != expected_defect); };
+        const auto code = std::ranges::find_if(member.codes, is_notable);
         const bool stays_standby = !successor.empty() && member.name != successor && member.name != server.name;
         if (code == member.codes.end() || (stays_standby && std::ranges::count(member.codes, "cannot_log_in") == 0))
             continue;

@@ -106,7 +106,7 @@ private:
 
     void print_plan(const Survey &survey);
     void wait_for_schema_checks(const Survey &survey);
-    bool relieve_primary();
+    bool relieve_primary(const Survey &survey);
 
     bool restart_in_place(const Address &address, bool lower_limits);
     void check_configuration(const Address &address);
@@ -237,8 +237,11 @@ void RollingRestart::print_plan(const Survey &survey) {
 void RollingRestart::wait_for_schema_checks(const Survey &survey) {
     std::string name;
     const auto all_are_checked = [&] {
-        os::leave_if_stopped();
-        name = unchecked_standby(cluster_, survey);
+        try {
+            name = unchecked_standby(cluster_, survey);
+        } catch (const Failure &) { // the next survey reports a member that stays unreachable
+            name = "a standby";
+        }
         return name.empty();
     };
     if (!poll_until(schema_check_timeout, all_are_checked))
@@ -247,13 +250,14 @@ void RollingRestart::wait_for_schema_checks(const Survey &survey) {
 }
 
 // Returns false if the primary needs its higher limits to follow a standby. Its shutdown then causes the switchover.
-bool RollingRestart::relieve_primary() {
+bool RollingRestart::relieve_primary(const Survey &survey) {
     if (!options_.switchover.accepts_slot_loss)
         require_slot_copies(cluster_, "To keep them, run \"pg_hactl pause\", restart the primary yourself, and run "
                                       "\"pg_hactl resume\" when it is the primary again. "
                                       "To give them up, add --accept-slot-loss.");
     try {
-        switch_over(cluster_, "", options_.switchover, options_.is_for_setup ? "cannot_archive" : "");
+        switch_over(cluster_, successor_for_older_primary(cluster_, survey), options_.switchover,
+                    options_.is_for_setup ? "cannot_archive" : "");
     } catch (const Failure &failure) {
         const Answer members = failure.sqlstate() == sqlstate::order_refused ? look(cluster_).members : Answer{{}, {}};
         for (std::size_t row = 0; row < members.rows(); row++)
@@ -450,7 +454,7 @@ int RollingRestart::run() {
         if (switches_over && awaits_checks) {
             wait_for_schema_checks(survey);
             awaits_checks = false; // the next survey shows what they have found
-        } else if (!switches_over || !relieve_primary()) {
+        } else if (!switches_over || !relieve_primary(survey)) {
             take(survey, *step);
         }
     }

@@ -132,6 +132,18 @@ std::string unchecked_standby(Cluster &cluster, const Survey &survey) {
     return "";
 }
 
+std::string successor_for_older_primary(Cluster &cluster, const Survey &survey) {
+    Connection primary = cluster.connect(survey.postmasters.at(survey.primary()->name).address, Session::Kind::brief);
+    const std::string query = "WITH standbys AS (SELECT name, priority, reasons FROM " + primary.schema +
+                              "ha_members JOIN " + primary.schema +
+                              "ha_fitness USING (name) WHERE voter AND streaming AND priority > 0 AND can_be_promoted)"
+                              " SELECT name FROM standbys WHERE reasons = '{}' AND EXISTS (SELECT FROM standbys WHERE "
+                              "'other' = ANY (reasons))"
+                              " ORDER BY priority DESC, name";
+    const std::optional<Answer> found = primary.session.try_ask(query);
+    return found && found->rows() > 0 ? found->text(0, "name") : "";
+}
+
 std::string start_time_of(Cluster &cluster, const Address &address) {
     return cluster.connect(address, Session::Kind::brief).session.value(start_time_query);
 }
