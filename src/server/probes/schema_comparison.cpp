@@ -104,10 +104,12 @@ bool SchemaComparison::has_compared(DefectSet ignored) const {
 }
 
 // A standby that lacks software serves no clients, so it repeats even an expensive trial.
-std::uint64_t SchemaComparison::trial_wanted_ns(bool standby, std::uint64_t now_ns) const {
+std::uint64_t SchemaComparison::trial_wanted_ns(bool standby, std::uint64_t now_ns, DefectSet ignored) const {
     const std::uint64_t repeat_ns = tried_ns_ + std::chrono::nanoseconds(trial_interval).count();
-    const bool repeats =
-        now_ns > repeat_ns && std::ranges::any_of(findings(standby), is_missing_software, &Finding::defect);
+    const auto ends_service = [ignored](Defect defect) {
+        return is_missing_software(defect) && (ignored & bit_of(defect)) == 0;
+    };
+    const bool repeats = now_ns > repeat_ns && std::ranges::any_of(findings(standby), ends_service, &Finding::defect);
     return std::max(heard_ns_, repeats ? repeat_ns : 0);
 }
 

@@ -24,7 +24,7 @@ public:
     void take_report(const SchemaReport &report);
 
     // A trial that starts after this time is needed.
-    std::uint64_t trial_wanted_ns(bool standby, std::uint64_t now_ns) const;
+    std::uint64_t trial_wanted_ns(bool standby, std::uint64_t now_ns, DefectSet ignored) const;
 
     // False before the first trial, and while a failure may still turn out to be a defect that is not `ignored`.
     bool has_compared(DefectSet ignored) const;

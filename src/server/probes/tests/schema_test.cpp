@@ -179,8 +179,9 @@ TEST(SchemaComparison, OnlyAStandbyThatLacksSoftwareRequestsPeriodicTrials) {
     for (const Defect defect : {Defect::missing_extension, Defect::schema_fails}) {
         TryingMember primary{.standby = false}, standby{.outcome = 7, .defect = defect};
         settle_trials(primary, standby);
-        EXPECT_LT(standby.comparison.trial_wanted_ns(true, standby.now + 1), standby.now);
-        EXPECT_EQ(standby.comparison.trial_wanted_ns(true, minute_ns) > standby.now, defect != Defect::schema_fails);
+        EXPECT_LT(standby.comparison.trial_wanted_ns(true, standby.now + 1, 0), standby.now);
+        EXPECT_LT(standby.comparison.trial_wanted_ns(true, minute_ns, bit_of(defect)), standby.now);
+        EXPECT_EQ(standby.comparison.trial_wanted_ns(true, minute_ns, 0) > standby.now, defect != Defect::schema_fails);
     }
 }
 
