@@ -38,27 +38,26 @@ sub fail_over {
     return ($winner, $added =~ tr/1//);
 }
 
-# A primary of an earlier release calls a later defect "other", and would choose that standby for its priority.
+# A primary of an earlier release calls a later defect "other", and ignores it in its choice of the successor.
 {
     my $ctl = PgHaCtl->new($cluster);
-    $cluster->sql('paris', 'ALTER SYSTEM SET pg_ha.failover_priority = 200');
     $cluster->sql('london', 'ALTER SYSTEM SET max_files_per_process = 800');
-    $cluster->hurry($_) for qw(london paris);
+    $cluster->hurry('london');
     $cluster->poll('london', 'SELECT count(*) FROM pg_settings WHERE pending_restart', 1, 'london needs a restart');
-    $cluster->poll('london', 'SELECT max(priority) FROM ha_members', 200, 'paris has the highest priority');
-    $cluster->sql('london', <<'END');
-CREATE OR REPLACE VIEW ha_fitness AS SELECT name, can_serve, can_be_promoted, CASE WHEN name = 'paris'
+    $cluster->wait_ready('london');
+    my $flawed = $cluster->sql('london', 'SELECT successor FROM ha_switchover_check()');
+    my $sound = $flawed eq 'paris' ? 'rome' : 'paris';
+    $cluster->sql('london', <<"END");
+CREATE OR REPLACE VIEW ha_fitness AS SELECT name, can_serve, can_be_promoted, CASE WHEN name = '$flawed'
     AND current_setting('pg_ha.node_name') = 'london' THEN '{other}' ELSE reasons END AS reasons,
     detail, promotion_time, received_lag_bytes, replay_lag_bytes FROM ha_fitness_status()
 END
     my @at_london = ('-d', $ctl->conninfo('london'));
-    $ctl->says(0, qr/WARNING: +paris/, 'a dry run warns of that successor', qw(switchover --dry-run), @at_london);
-    $ctl->says(0, qr/^rome is the primary/m, 'a rolling restart chooses another', qw(restart --rolling), @at_london);
-    $cluster->sql('rome', 'CREATE OR REPLACE VIEW ha_fitness AS SELECT * FROM ha_fitness_status()');
-    $cluster->sql('paris', 'ALTER SYSTEM RESET pg_ha.failover_priority');
-    $cluster->hurry('paris');
+    $ctl->says(0, qr/WARNING: +$flawed/, 'a dry run warns of it', qw(switchover --dry-run --to), $flawed, @at_london);
+    $ctl->says(0, qr/^$sound is the primary/m, 'a rolling restart chooses another', qw(restart --rolling), @at_london);
+    $cluster->sql($sound, 'CREATE OR REPLACE VIEW ha_fitness AS SELECT * FROM ha_fitness_status()');
     $cluster->wait_whole;
-    $cluster->switch_over('rome', 'london');
+    $cluster->switch_over($sound, 'london');
     $cluster->wait_primary('london');
     $cluster->wait_whole;
 }

@@ -134,14 +134,22 @@ std::string unchecked_standby(Cluster &cluster, const Survey &survey) {
 
 std::string successor_for_older_primary(Cluster &cluster, const Survey &survey) {
     Connection primary = cluster.connect(survey.postmasters.at(survey.primary()->name).address, Session::Kind::brief);
-    const std::string query = "WITH standbys AS (SELECT name, priority, reasons FROM " + primary.schema +
-                              "ha_members JOIN " + primary.schema +
-                              "ha_fitness USING (name) WHERE voter AND streaming AND priority > 0 AND can_be_promoted)"
-                              " SELECT name FROM standbys WHERE reasons = '{}' AND EXISTS (SELECT FROM standbys WHERE "
-                              "'other' = ANY (reasons))"
-                              " ORDER BY priority DESC, name";
-    const std::optional<Answer> found = primary.session.try_ask(query);
-    return found && found->rows() > 0 ? found->text(0, "name") : "";
+    const std::optional<Answer> standbys = primary.session.try_ask(
+        "WITH standbys AS (SELECT name, priority, reasons, 'other' = ANY (reasons) AS is_unranked FROM " +
+        primary.schema + "ha_members JOIN " + primary.schema +
+        "ha_fitness USING (name) WHERE voter AND streaming AND priority > 0 AND can_be_promoted)"
+        " SELECT name FROM standbys WHERE EXISTS (SELECT FROM standbys WHERE is_unranked)"
+        " ORDER BY priority DESC, is_unranked, pg_catalog.cardinality(reasons), name");
+    for (std::size_t row = 0; standbys && row < standbys->rows(); row++) {
+        std::string name = standbys->text(row, "name");
+        try {
+            if (!cluster.call(primary, "switchover_check", {name}).get(0, "obstacle"))
+                return name;
+        } catch (const Failure &) { // the role may be allowed only the switchover itself
+            break;
+        }
+    }
+    return "";
 }
 
 std::string start_time_of(Cluster &cluster, const Address &address) {

@@ -38,8 +38,8 @@ Survey take_survey(Cluster &cluster);
 // Throws Failure.
 std::string unchecked_standby(Cluster &cluster, const Survey &survey);
 
-// A primary ignores the defects of a later release. If a standby has one, this returns the best standby without any.
-// Empty: the primary chooses. Throws Failure.
+// A primary ignores the defects of a later release. If a standby has one, this returns the first standby that can take
+// over, by priority and then by defects. Empty: the primary chooses. Throws Failure.
 std::string successor_for_older_primary(Cluster &cluster, const Survey &survey);
 
 // As Postmaster::started. Throws Failure.
