@@ -503,10 +503,11 @@ stage_postgres() {
 }
 
 copy_build() {
-    local program
+    local program scripts=$root/extension
+    [ -d "$scripts" ] || scripts=$root # in a release before 1.6
     cp "$1" "$stage$lib/"
     cp "$build/pg_ha_rejoin" "$stage$pg_bindir/"
-    cp "$root/pg_ha.control" "$root"/extension/*.sql "$stage$share/extension/"
+    cp "$root/pg_ha.control" "$scripts"/pg_ha--*.sql "$stage$share/extension/"
     for program in pg_ha_webhook pg_hactl pg_ha_router; do
         if [ -x "$build/$program" ]; then cp "$build/$program" "$stage$pg_bindir/"; fi
     done
