@@ -89,7 +89,8 @@ void restore_into_volume(const ContainerBackups &backups, const LocalServer &ser
                                  restore_variable + ", options of pg_hactl restore can follow the time.");
     if (!environment("POSTGRES_INITDB_WALDIR").empty())
         std::cerr << "WARNING:  a restore ignores POSTGRES_INITDB_WALDIR, so this server's WAL is on its data volume\n"
-                     "HINT:  Once the other members have joined, empty this server's volumes, so that it joins too.\n";
+                     "HINT:  Once the status is healthy, switch over. Then stop this container, and empty its "
+                     "volumes, so that it joins as a standby.\n";
     std::cerr << "This container now creates the cluster itself.\n";
 }
 
