@@ -46,16 +46,20 @@ sub lose_primary {
     return $old;
 }
 
-# -- rome is away at the very first change, and cannot stream when it is back
+# -- rome is away at the very first change. It is back before it can hear a primary, and cannot stream.
 $cluster->stop('rome');
 like(change(q{replace('work_mem = 5MB', 'host all app all reject')}), qr/WARNING.*"rome" did not validate.*\n1\z/s,
     'a change warns about a member that is down');
-$cluster->poll('paris', q{SELECT version FROM ha_config_members WHERE member = 'london'}, '1',
-    "the primary's heartbeats have the new version");
+$cluster->poll($_, 'SHOW work_mem', '5MB', "$_ has applied the change") for qw(london paris);
+$cluster->power_off(qw(london paris));
 $cluster->write_node_settings('rome', 'pg_ha.replication_conninfo' => "'user=nobody'");
-$cluster->start('rome');
-pass('a superuser can log in');
-like($cluster->as_role('rome', 'app', 'SELECT 1'), $catching_up, 'a client cannot');
+$cluster->launch('rome');
+is(first_answer('rome'), '4MB', 'without a primary, rome admits a client with its older version');
+$cluster->launch($_) for qw(london paris);
+$primary = $cluster->wait_primary(qw(london paris));
+$cluster->poll('rome', "SELECT config_version FROM ha_resources JOIN ha_status() USING (name) WHERE role = 'primary'",
+    '1', "a superuser can log in, and sees the primary's version");
+like($cluster->as_role('rome', 'app', 'SELECT 1'), $catching_up, 'a client cannot log in any more');
 $cluster->poll($primary, q{SELECT problem FROM ha_health WHERE "check" = 'config_drift'},
     'rome has configuration version 0 of 1', 'the primary reports the older version');
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Reads must stay possible, so the member does not wait for what it cannot get: without a primary, with delayed or
-// paused replay, or if it cannot apply the version, it opens with what it has. Once open, it stays open.
+// Reads must stay possible, so the member does not wait for what it cannot get: with delayed or paused replay, or if it
+// cannot apply the version, it opens with what it has. Once open, it stays open. Until a primary has reported its
+// version, the member admits clients but decides again for each.
 //
 // A session was authenticated by the rules that the postmaster had when it forked it. If those are outdated, waiting
 // does not help the session, and its client must connect again.
@@ -30,6 +31,7 @@ constexpr uint64 worker_wait_ns = 30 * second_ns;
 
 enum class Verdict {
     open,
+    provisional,      // a version to catch up with may still become known
     unknown,          // nothing shows yet that the feature is in use
     behind,           // the member has to catch up
     outdated_session, // the member has caught up since this session was forked
@@ -51,16 +53,19 @@ Verdict judge_member() {
     const auto snapshot = cluster_snapshot();
     const bool in_use = status.version > 0 || loaded_stamp[0] != '\0' || newest_reported_version(*snapshot) > 0;
     const Verdict wait = in_use ? Verdict::behind : Verdict::unknown;
-    if (!status.compared)
-        return waited_ns < (in_use ? worker_wait_ns : session_wait_ns) ? wait : Verdict::open;
-    if (status.failed)
+    if (status.compared ? status.failed : waited_ns >= worker_wait_ns)
         return Verdict::open;
+    if (!status.compared)
+        return in_use || waited_ns < session_wait_ns ? wait : Verdict::provisional;
+    Verdict admitted = Verdict::open;
     if (RecoveryInProgress() && recovery_min_apply_delay == 0 && GetRecoveryPauseState() == RECOVERY_NOT_PAUSED) {
         const int64 wanted = version_of_primary(*snapshot);
         if (wanted < 0 ? waited_ns < primary_wait_ns : status.version < wanted)
             return wait;
+        if (wanted < 0)
+            admitted = Verdict::provisional;
     }
-    return strcmp(status.stamp, loaded_stamp) == 0 ? Verdict::open : Verdict::outdated_session;
+    return strcmp(status.stamp, loaded_stamp) == 0 ? admitted : Verdict::outdated_session;
 }
 
 Verdict wait_for_verdict(bool is_privileged) {
@@ -93,7 +98,7 @@ void admit_client(const Port *port) {
     raise_on_failure([&] { verdict = wait_for_verdict(is_privileged); });
     if (verdict == Verdict::open)
         pg_atomic_write_u32(&config_state->clients_admitted, 1);
-    else if (verdict != Verdict::unknown && !is_privileged)
+    else if ((verdict == Verdict::behind || verdict == Verdict::outdated_session) && !is_privileged)
         ereport(FATAL,
                 (errcode(ERRCODE_CANNOT_CONNECT_NOW),
                  errmsg("sessions are not accepted now: this server is catching up with the cluster's configuration"),
