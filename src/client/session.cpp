@@ -205,7 +205,9 @@ Session::~Session() = default;
 
 void Session::connect() {
     const auto begin = std::chrono::steady_clock::now();
-    connection_.reset(::PQconnectdb(conninfo_.text().c_str()));
+    Conninfo sent = conninfo_;
+    sent.set("client_encoding", ""); // a database refuses a PGCLIENTENCODING that it cannot convert to
+    connection_.reset(::PQconnectdb(sent.text().c_str()));
     PGconn *connection = connection_.get();
     if (::PQstatus(connection) == CONNECTION_OK)
         return;

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaCtl;
 use IO::Socket::INET;
 use Test::More;
 
@@ -156,4 +157,10 @@ for my $name ($cluster->names) {
 }
 $cluster->sql('london', 'INSERT INTO ledger VALUES (-1, 0)');
 $cluster->poll_rows($_, 'SELECT count(*) FROM ledger WHERE id = -1', '1', "the row arrives on $_") for qw(paris rome);
+$cluster->sql('london', q{CREATE DATABASE eucjp ENCODING 'EUC_JP' TEMPLATE template0 LOCALE 'C'});
+is(ask('eucjp', 'CREATE EXTENSION pg_ha'), "CREATE EXTENSION\n", 'the cluster has a database of another encoding');
+my $ctl = PgHaCtl->new($cluster);
+local $ENV{PGCLIENTENCODING} = 'LATIN1';
+$ctl->comes_to_say(0, qr/healthy/, 'pg_hactl ignores a client encoding that the database cannot convert to',
+    'status', '-d', $ctl->conninfo . ' dbname=eucjp');
 done_testing();
