@@ -46,6 +46,13 @@ END
 ALTER TABLE tab_core_types DROP COLUMN aclitem;
 DROP TABLE gtest_normal_child, gtest_normal_child2;
 END
+
+    # pg_hactl refuses LZ4 data for a build without LZ4, such as conda-forge's PostgreSQL 16.
+    my (undef, $options) = PgHaCluster::run_command(60, PgHaUpgrade::bindir('new') . '/pg_config', '--configure');
+    $cluster->psql('london', 'regression', <<'END') if $options !~ /--with-lz4/;
+SELECT format('DROP TABLE IF EXISTS %I CASCADE', relname) FROM pg_class
+WHERE relkind IN ('r', 'p') AND relname ~ '^cm(data|move|part)' \gexec
+END
     $cluster->drop_column_versions('london', 'regression');
 
     # Without the versions of its columns, the row of an altered composite type is unreadable.
