@@ -106,7 +106,7 @@ std::string NodeWorker::why_passive() const {
     if (guc_missing())
         return std::string(guc_missing()) + ": " + guc_missing_hint();
     if (in_crash_recovery())
-        return "PostgreSQL replays its WAL after a crash";
+        return "PostgreSQL is starting up, or replays its WAL after a crash";
     if (bootstrap_)
         return RecoveryInProgress() ? "a standby cannot start a cluster" : "";
     const Standing found = standing();
