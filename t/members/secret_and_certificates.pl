@@ -36,7 +36,12 @@ sub give_secret {
         $cluster->ledger->wait(20, "after $name");
     }
 }
-sub state_now { return $cluster->sql('london', q{SELECT term, failover_possible, voters, (SELECT count(*) FROM ha_events WHERE reason LIKE 'fenced%') FROM ha_cluster}); }
+my $state = q{SELECT term, failover_possible, voters, (SELECT count(*) FROM ha_events WHERE reason LIKE 'fenced%')
+    FROM ha_cluster};
+sub state_now { return $cluster->sql('london', $state); }
+
+# Just after a member's start, failover_possible can change with its first heartbeats.
+sub settled_state { return $cluster->poll('london', $state, qr/\A\d+[|]t[|]/, 'a failover is possible'); }
 sub reason { return $cluster->sql($_[0], 'SELECT reason FROM ha_cluster'); }
 
 # -- the secret is changed: first every member, the witness too, accepts the new one beside the old, then each has the new one alone
@@ -44,7 +49,7 @@ sub new_secret { return 'secret ' . join('', map { sprintf '%02x', rand 256 } 1 
 my $secret_line = new_secret();
 $cluster->ledger->start;
 $cluster->ledger->wait(50, 'before');
-my $before = state_now();
+my $before = settled_state();
 give_secret("$cluster_line$old$secret_line", 2);
 give_secret("$cluster_line$secret_line", 1);
 wait_voters($cluster, 'london', 3);
@@ -90,7 +95,7 @@ sub configure {
 my $company = "$dir/company";
 authority($company);
 certificate($company, $_, "IP:$host{$_}") for @members;
-$before = state_now();
+$before = settled_state();
 for my $name (@members) {
     my $size = configure($name, files($company, $name));
     $cluster->wait_log($name, qr/authenticates with a certificate that is valid until \d.*the cluster secret is also accepted/, "$name has one", $size);
