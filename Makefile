@@ -5,7 +5,7 @@ BUILD      ?= build
 # One name for each file, or what depends on it is not seen.
 override BUILD := $(subst ^,,$(subst ^$(CURDIR)/,,^$(BUILD)))
 EXTENSION   = pg_ha
-DATA        = $(patsubst %,extension/pg_ha--%.sql,1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6)
+DATA        = $(patsubst %,extension/pg_ha--%.sql,1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--2.0)
 DATA_built  = $(patsubst %,extension/pg_ha--%.sql,1.0 1.0--1.1 1.0--1.2 1.2)
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl

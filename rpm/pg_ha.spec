@@ -7,7 +7,7 @@
 %{!?pginstdir: %global pginstdir /usr/pgsql-%{pgmajor}}
 
 Name:          pg_ha_%{pgmajor}
-Version:       1.6
+Version:       2.0
 Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
 License:       PostgreSQL%{?dygraphs: AND MIT}

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Adds pg_ha to an image that is based on Debian, and PostgreSQL too if the image lacks it. In the root of the tree:
-#     docker build -t pg_ha:1.6-pg17 -f contrib/container/Dockerfile .
+#     docker build -t pg_ha:2.0-pg17 -f contrib/container/Dockerfile .
 # See docs/containers.md, "The image".
 
 # Without BASE, it must be 15 or 17, the versions that Debian has.

@@ -6,7 +6,7 @@
 # Reads:   psql postgresql://postgres@localhost:6433/postgres
 # For backups, set BACKUP_OPTIONS and BACKUP_DIRECTORY in the file .env beside this one; see docs/containers.md.
 x-image: &image
-  image: pg_ha:1.6-pg${PG_MAJOR:-17}
+  image: pg_ha:2.0-pg${PG_MAJOR:-17}
   build: {context: ../.., dockerfile: contrib/container/Dockerfile, args: {PG_MAJOR: "${PG_MAJOR:-17}"}}
 
 x-server: &server

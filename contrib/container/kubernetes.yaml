@@ -13,7 +13,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: router
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: db-router}}
@@ -26,7 +26,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: "db"}}
@@ -40,7 +40,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 data:
   hosts: "db-0.db,db-1.db,db-2.db"
 ---
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: metrics
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
     app: "db"
   annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8008"}
 spec:
@@ -69,7 +69,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: metrics
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
     app: "db"
   annotations: {prometheus.io/scrape: "true", prometheus.io/port: "6434"}
 spec:
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: router
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   selector: {app: db-router}
   ports: [{name: postgres, port: 5432, targetPort: write}]
@@ -101,7 +101,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: router
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   selector: {app: db-router}
   ports: [{name: postgres, port: 5432, targetPort: read}]
@@ -114,7 +114,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true  # servers find each other before any is ready
@@ -130,7 +130,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: router
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   replicas: 2
   selector: {matchLabels: {app: db-router}}
@@ -166,7 +166,7 @@ spec:
                 labelSelector: {matchLabels: {app: db-router}}
       containers:
         - name: router
-          image: "pg_ha:1.6-pg17"
+          image: "pg_ha:2.0-pg17"
           imagePullPolicy: IfNotPresent
           resources: {"requests":{"cpu":"500m","memory":"256Mi"}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
@@ -202,7 +202,7 @@ metadata:
     app.kubernetes.io/name: "pg-ha"
     app.kubernetes.io/instance: "db"
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "1.6"
+    app.kubernetes.io/version: "2.0"
 spec:
   serviceName: "db"
   replicas: 3
@@ -239,7 +239,7 @@ spec:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: "db"}}}
       containers:
         - name: postgres
-          image: "pg_ha:1.6-pg17"
+          image: "pg_ha:2.0-pg17"
           imagePullPolicy: IfNotPresent
           # Without requests, a pod gets the least CPU time and is evicted first. A CPU limit would delay heartbeats.
           resources: {"requests":{"cpu":"1","memory":"2Gi"}}

@@ -2,5 +2,5 @@
 apiVersion: v2
 name: pg-ha
 description: PostgreSQL with automatic failover by pg_ha, and routers that give applications one address
-version: 1.6.0
-appVersion: "1.6"
+version: 2.0.0
+appVersion: "2.0"

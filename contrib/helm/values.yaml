@@ -14,7 +14,7 @@ fullnameOverride: ""
 serviceDomain: svc
 
 # The image of contrib/container/Dockerfile, for all pods. Its major version of PostgreSQL must never change.
-image: pg_ha:1.6-pg17
+image: pg_ha:2.0-pg17
 imagePullPolicy: IfNotPresent
 # The names of the Secrets for a private registry.
 imagePullSecrets: []

@@ -468,7 +468,7 @@ report_results() {
 
 # ---- the last release ----------------------------------------------------------------------------
 
-last_release=0dd1579d
+last_release=8567c1f4
 
 # stage_release COMMIT DIR [optimized]: builds a release once, below build/old, and stages it as this tree is staged.  If only
 # the release's behavior matters, it is compiled without optimization, which is faster.

@@ -5,6 +5,6 @@
 
 namespace pg_ha {
 
-inline constexpr const char *library_version = "1.6";
+inline constexpr const char *library_version = "2.0";
 
 } // namespace pg_ha

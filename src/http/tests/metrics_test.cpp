@@ -45,7 +45,7 @@ TEST(Metrics, OfAPrimaryAndItsMembers) {
     view.last_failover_ms = 1940;
     expect_line(view, R"(patroni_primary{scope="c1",name="london"} 1)");
     expect_line(view, R"(patroni_version{scope="c1",name="london"} 40000)");
-    expect_line(view, R"(pg_ha_version{scope="c1",name="london"} 10600)");
+    expect_line(view, R"(pg_ha_version{scope="c1",name="london"} 20000)");
     expect_line(view, R"(pg_ha_lease_left_seconds{scope="c1",name="london"} 1.5)");
     expect_line(view, R"(pg_ha_member_lag_bytes{scope="c1",name="london",member="paris"} 300)");
     expect_line(view, R"(pg_ha_member_alive{scope="c1",name="london",member="rome"} 0)");

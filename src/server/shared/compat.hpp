@@ -58,7 +58,7 @@ extern "C" {
 
 #if PG_VERSION_NUM >= 180000
 #undef PG_MODULE_MAGIC // the short form leaves name and version out, of which C++ compilers warn
-#define PG_MODULE_MAGIC PG_MODULE_MAGIC_EXT(.name = "pg_ha", .version = "1.6")
+#define PG_MODULE_MAGIC PG_MODULE_MAGIC_EXT(.name = "pg_ha", .version = "2.0")
 #define ProcessWalRcvInterrupts() CHECK_FOR_INTERRUPTS()
 #endif
 

@@ -3,7 +3,7 @@
 # An application whose service "db" had the official image. That service is now the router, and its environment and
 # scripts have moved to three servers. The application shares the router's network, so the router needs no key.
 x-server: &server
-  image: pg_ha:1.6-pg${PG_MAJOR:-17}
+  image: pg_ha:2.0-pg${PG_MAJOR:-17}
   command: postgres -c max_connections=50
   environment:
     PG_HA_HOSTS: db1,db2,db3
@@ -20,7 +20,7 @@ services:
   db3: {<<: *server, hostname: db3, volumes: ["db3:/var/lib/postgresql/data"]}
 
   db:
-    image: pg_ha:1.6-pg${PG_MAJOR:-17}
+    image: pg_ha:2.0-pg${PG_MAJOR:-17}
     entrypoint: [pg_ha_router, --hosts, "db1,db2,db3", --port, "5432"]
     healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 5s, start_period: 1h}
     ports: ["127.0.0.1:3000:3000"]
