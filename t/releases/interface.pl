@@ -1,15 +1,18 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Everything in the public interface of an earlier release still exists.  test/releases/VERSION/interface.txt has one
-# fact per line.  To record such a list, run this file against the release's programs with PG_HA_RECORD set to the
-# output file.  The list of 1.0 was derived from that release's SQL script and source instead.
+# Everything in the public interface of an earlier release still exists, unless the table "Changed behavior" of
+# CHANGELOG.md names the change, its gain and its upgrade step.  CONTRIBUTING.md has the forms of such a row.
+#
+# test/releases/VERSION/interface.txt has one fact per line.  To record such a list, run this file against the
+# release's programs with PG_HA_RECORD set to the output file.  The list of 1.0 was derived from that release's SQL
+# script and source instead.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use Digest::SHA qw(sha256_hex);
 use JSON::PP;
-use List::Util qw(pairs);
+use List::Util qw(any none pairs);
 use PgHaCluster;
 use PgHaCtl;
 use PgHaHttp;
@@ -17,7 +20,7 @@ use PgHaPool;
 use PgHaWire qw(message);
 use Test::More;
 
-# Each is an upgrade step in CHANGELOG.md.
+# What the releases up to 1.6 have changed. Their pages in docs/releases have the upgrade steps.
 my @timeouts = ('setting pg_ha.unfit_primary_timeout default 8', 'setting pg_ha.wal_stall_timeout default 10');
 my %changed_since = (
     '1.0' => [
@@ -38,6 +41,7 @@ my %changed_since = (
 );
 my %released =
     map { $_ => [ split /\n/, PgHaCluster::from_tree("test/releases/$_/interface.txt") ] } keys %changed_since;
+my $changelog = PgHaCluster::read_file("$FindBin::Bin/../../CHANGELOG.md");
 
 my $cluster = PgHaCluster->new(http => 1);
 my $ctl = PgHaCtl->new($cluster);
@@ -195,9 +199,47 @@ sub collect {
     return;
 }
 
-sub missing {
-    my ($version) = @_;
-    return grep { !$present{$_} } @{ $released{$version} };
+# The rows of the newest release's table, each as [change, gain, upgrade step].
+sub changed_behavior {
+    my ($text) = @_;
+    my (undef, $newest) = split /^## /m, $text;
+    my ($section) = $newest =~ /^### Changed behavior\n(.*?)(?=^#|\z)/ms or return;
+    my (undef, undef, @rows) = $section =~ /^[|](.*)/mg;
+    return map { [ map { s/^\s+|\s+$//gr } split /(?<!\\)[|]/ ] } @rows;
+}
+
+sub is_complete {
+    my ($row) = @_;
+    return 3 == grep { /\w/ } @$row;
+}
+
+# Whether the fact is about this item, or about a part of it.
+sub concerns {
+    my ($fact, $item) = @_;
+    return $fact =~ /^(?:(?:setting|function|view|metric|route|json|console) )?\Q$item\E(?:$|[ .\[])/;
+}
+
+# A change explains a missing fact only if this tree is as the change says.
+sub explains {
+    my ($change, $fact) = @_;
+    if (my ($item) = $change =~ /^`([^`]+)` is removed\b/) {
+        return concerns($fact, $item) && none { concerns($_, $item) } keys %present;
+    }
+    my ($property, $item, $value) = $change =~ /^The (default|type|context|unit|min|max) of `([^`]+)` is now `([^`]+)`/
+        or return 0;
+    my ($subject) = $fact =~ /^((?:setting )?\Q$item\E $property) / or return 0;
+    return $present{"$subject $value"};
+}
+
+# The facts of a release that this tree lacks, and that no row of the changelog explains.
+sub unexplained {
+    my ($version, $text) = @_;
+    my @changes = map { $_->[0] } grep { is_complete($_) } changed_behavior($text);
+    my %changed_earlier = map { $_ => 1 } @{ $changed_since{$version} };
+    return grep {
+        my $fact = $_;
+        !$present{$fact} && !$changed_earlier{$fact} && none { explains($_, $fact) } @changes;
+    } @{ $released{$version} };
 }
 
 # Some keys and metrics appear only after a worker has taken its first measurement.
@@ -210,23 +252,66 @@ if ($ENV{PG_HA_RECORD}) {
     exit 0;
 }
 
-collect() while time < $deadline && grep { missing($_) > @{ $changed_since{$_} } } keys %released;
+collect() while time < $deadline && any { unexplained($_, $changelog) } keys %released;
 
 for my $version (sort keys %released) {
     cmp_ok(scalar @{ $released{$version} }, '>', 100, "the interface of $version is recorded");
-    is_deeply([ missing($version) ], $changed_since{$version}, "all of $version is there, except documented changes")
-        or diag(join "\n", 'missing:', missing($version));
+    is(join("\n", unexplained($version, $changelog)), '', "all of $version is there, except documented changes");
+    is_deeply([ grep { $present{$_} } @{ $changed_since{$version} } ], [], '... and no earlier change is undone');
 }
+is_deeply([ grep { !is_complete($_) } changed_behavior($changelog) ], [], 'each change has a gain and an upgrade step');
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
 my %scripts = map { $_ => 1 } grep { /^script / } map { @$_ } values %released;
 is(scalar keys %scripts, 10, 'the released SQL scripts are recorded, each with one checksum');
 is_deeply([ grep { !$present{$_} } sort keys %scripts ], [], 'no released SQL script has changed');
 
-# -- negative control
+# -- negative controls
 $cluster->sql($primary, 'ALTER VIEW ha_links RENAME COLUMN rtt TO round_trip');
 delete @present{ grep { /^view / } keys %present };
 collect();
-is_deeply([ missing('1.1') ], [ @{ $changed_since{'1.1'} }, 'view ha_links column 3 rtt interval' ],
-    'a renamed column is detected');
+is_deeply([ unexplained('1.6', $changelog) ], ['view ha_links column 3 rtt interval'], 'a renamed column is detected');
+
+# -- the rows of an invented changelog, for a tree with two changed defaults, and without one setting and one option
+my @defaults = ('setting pg_ha.a default off', 'pg_ha_router --lag default 16');
+my @removed = ('setting pg_ha.b type enum', 'setting pg_ha.b default off', 'pg_hactl drill --to');
+my @kept = ('setting pg_ha.a type enum', 'setting pg_ha.bc type enum', 'pg_ha_router --lag', 'pg_hactl drill');
+$released{invented} = [ @defaults, @removed, @kept ];
+$changed_since{invented} = [];
+%present = map { $_ => 1 } @kept, 'setting pg_ha.a default error', 'pg_ha_router --lag default 8';
+
+sub section {
+    my ($version, @rows) = @_;
+    return "## $version\n\n### Changed behavior\n\n| change | gain | upgrade step |\n|---|---|---|\n"
+        . join '', map { "| $_ |\n" } @rows;
+}
+
+sub explained_by {
+    my ($text) = @_;
+    my %is_left = map { $_ => 1 } unexplained('invented', $text);
+    return [ grep { !$is_left{$_} } @defaults, @removed ];
+}
+
+my $new_default = 'The default of `pg_ha.a` is now `error`.';
+for (
+    [ 'a new default', "$new_default | Safer. | Set it.", $defaults[0] ],
+    [ "an option's default", 'The default of `pg_ha_router --lag` is now `8`. | Safer. | Set it.', $defaults[1] ],
+    [ 'a removed setting', '`pg_ha.b` is removed. | Simpler. | Reset it.', @removed[ 0, 1 ] ],
+    [ 'a removed option', '`pg_hactl drill --to` is removed. | Simpler. | Omit it.', $removed[2] ],
+    [ 'no gain', "$new_default | | Set it." ],
+    [ 'no step', "$new_default | Safer. | -" ],
+    [ 'two cells', "$new_default | Safer." ],
+    [ 'another value', 'The default of `pg_ha.a` is now `on`. | Safer. | Set it.' ],
+    [ 'another property', 'The type of `pg_ha.a` is now `enum`. | Safer. | Set it.' ],
+    [ 'a default for a removed setting', 'The default of `pg_ha.b` is now `error`. | Safer. | Set it.' ],
+    [ 'a removal for a new default', '`pg_ha.a` is removed. | Simpler. | Reset it.' ],
+    [ 'a removal of the whole for a part', '`pg_hactl drill` is removed. | Simpler. | Omit it.' ],
+    [ 'a mere mention', '`pg_ha.a` and `pg_ha.b` end more sessions. | Safer. | Reconnect.' ],
+) {
+    my ($what, $row, @facts) = @$_;
+    is_deeply(explained_by(section('9.0', $row)), \@facts, "a row with $what explains " . @facts . ' facts');
+}
+my $row = "$new_default | Safer. | Set it.";
+is_deeply(explained_by(section('9.0') . section('8.0', $row)), [], 'a row of an earlier release explains nothing');
+is_deeply(explained_by(section('9.0') . "\n### New\n\n| $row |\n"), [], 'nor does a row of another table');
 done_testing();

@@ -23,6 +23,8 @@ issue() {
 upgrade_release() {
     helm get values db -o yaml | grep -v '^image:' >values.yaml
     say 'tlsSecret: db-tls' >>values.yaml
+    # This variable applies only to an empty cluster, so the upgrade must ignore it.
+    say 'podSpec: {containers: [{name: postgres, env: [{name: POSTGRES_USER, value: shop}]}]}' >>values.yaml
     quietly bash -ec "$(printed 'Upgrading from the chart of 1.4' | sed "s/NEW_IMAGE/$image/")"
 }
 
@@ -65,10 +67,7 @@ start_nodes
 
 PGPASSWORD='a password'
 run_printed Installing 1
-# Release 1.5 ignores this variable, so the upgrade must too.
-say 'podSpec: {containers: [{name: postgres, env: [{name: POSTGRES_USER, value: shop}]}]}' >values.yaml
-quietly helm install db "$dir/old/contrib/helm" -f values.yaml --set image=pg_ha:old,router.poolMode=transaction \
-    --wait --timeout 10m
+quietly helm install db "$dir/old/contrib/helm" --set image=pg_ha:old,router.poolMode=transaction --wait --timeout 10m
 wait_for 120 "the cluster is healthy" is_whole 3
 start_clients
 good "the last chart runs $(in_pod db-0 pg_hactl --version)"

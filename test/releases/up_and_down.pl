@@ -73,7 +73,7 @@ sub downgrade {
                 $hosts->poll($_, 'SHOW archive_command', '', "$_ has no archive_command") for $hosts->names;
                 run('db2');
             });
-            run(primary(), with => [ q{'1.3'} => "'$old_release'" ]);
+            run(primary(), with => [ q{'1.6'} => "'$old_release'" ]);
         } else {
             $hosts->next_command;
         }

@@ -367,8 +367,8 @@ sub look_at_clients {
 }
 
 # Transactions stay in doubt through three storms of four.  Meanwhile no logical slot can be created or copied.  Without
-# synchronous commits they may be lost, and the last release loses them from PostgreSQL 17 on.
-my $leaves_in_doubt = $synchronous eq 'on' && !($last_release && PgHaCluster::major() >= 17);
+# synchronous commits they may be lost.
+my $leaves_in_doubt = $synchronous eq 'on';
 my (@in_doubt, @resolved);
 sub leave_in_doubt {
     return if !$leaves_in_doubt || $phases_done % 4 == 0;
