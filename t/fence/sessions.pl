@@ -75,6 +75,7 @@ my %doubt = (
 my %waiting = map { $_ => session('london') } sort keys %doubt;
 my ($patient, $open) = map { session('london', 'app') } 1 .. 2;
 $patient->ask(q{SET pg_ha.fence_wait = '60s'});
+$open->ask('SET pg_ha.fence_reads = off');
 is($_->ask('SELECT count(*) FROM doubt'), '0', 'a session is open') for values %waiting, $open;
 $cluster->freeze($_) for qw(paris rome);
 $waiting{$_}->begin($doubt{$_}) for sort keys %doubt;
@@ -82,7 +83,7 @@ $patient->begin(q{INSERT INTO doubt VALUES (5) RETURNING 'inserted'});
 like($waiting{$_}->answer, qr/server closed the connection/, "$_: the connection ends with the lease") for sort keys %doubt;
 my $waits = q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND backend_type = 'client backend'};
 is($cluster->sql('london', $waits), '4', 'the transactions wait on');
-safety(is($open->ask('SELECT count(*) FROM doubt'), '0', 'nobody sees what they wrote, and an open session goes on reading'));
+safety(is($open->ask('SELECT count(*) FROM doubt'), '0', 'nobody sees what they wrote, not even with fence_reads = off'));
 like($open->ask('INSERT INTO doubt VALUES (6)'), qr/ERROR:  25006.*HINT:  No other primary is known/s, 'which is told why it cannot write');
 
 # -- who begins a session there: applications go elsewhere, and who looks after the server may read

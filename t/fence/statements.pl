@@ -19,6 +19,7 @@ my $port = $cluster->node('london')->{port};
 $cluster->sql('london', $_) for
     'CREATE SEQUENCE numbers',
     'CREATE TABLE locked (a int)',
+    'CREATE TABLE shared (a int)',
     'CREATE TABLE other (a int, b serial)',
     'INSERT INTO other SELECT generate_series(1, 1000)',
     'CREATE TABLE busy (a int) WITH (autovacuum_vacuum_threshold = 1, autovacuum_vacuum_scale_factor = 0)',
@@ -49,7 +50,8 @@ my %open = (
     'COMMIT of a large object' => [ "SELECT lowrite(lo_open(4711, 131072), 'x')", 'COMMIT' ],
     'COMMIT of a temporary table' => [ 'CREATE TEMP TABLE t (a int) ON COMMIT DROP', 'COMMIT' ],
     'COMMIT of a DDL' => [ 'CREATE TABLE late (a int)', 'COMMIT' ],
-    'COMMIT of fence_reads = error' => [ 'SET LOCAL pg_ha.fence_reads = error', 'SELECT count(*) FROM ledger', 'COMMIT' ],
+    'COMMIT of a read' => [ 'SELECT count(*) FROM ledger', 'COMMIT' ],
+    'COMMIT of LOCK TABLE in SHARE mode' => [ 'LOCK TABLE shared IN SHARE MODE', 'COMMIT' ],
 );
 my %session;
 for my $what (keys %open) {
@@ -59,12 +61,16 @@ for my $what (keys %open) {
     unlike($text, qr/ERROR/, "under way: $what");
 }
 my $reader = PgHaSession->new($cluster, "port=$port user=postgres");
-is($reader->ask('SELECT count(*) FROM ledger'), '0', 'a session that reads');
+is($reader->ask('SET pg_ha.fence_reads = off; SELECT count(*) FROM ledger'), '0', 'a session that reads with fence_reads = off');
 my $deleter = PgHaSession->new($cluster, "port=$port user=postgres");
 is($deleter->ask('BEGIN; INSERT INTO busy SELECT generate_series(1, 10000)'), '', 'a session that writes');
 my $last_value = $cluster->sql('london', 'SELECT last_value FROM numbers');
 
+my $from = $cluster->log_size('london');
 my $pooled = PgHaSession->new($cluster, "port=$port user=postgres");
+# The manager worker would end these sessions. The fence must hold without it.
+my $manager = $cluster->process('london', 'pg_ha manager');
+kill 'STOP', $manager;
 my $frozen_at = time;
 $cluster->freeze($_) for qw(paris rome);
 $cluster->poll('london', 'SELECT ha_is_primary()', 'f', 'the lease has ended');
@@ -76,15 +82,19 @@ for my $what (sort keys %open) {
     $session{$what}->leave;
 }
 
+$deleter->ask('ROLLBACK');
+kill 'CONT', $manager;
+
 # -- a pool pings after a refused write
 my $refusal = $pooled->ask('BEGIN; INSERT INTO other VALUES (-1); ROLLBACK');
 my $ping;
 $cluster->until_true(30, 'the ping fails', sub { ($ping = $pooled->ask('SELECT 1')) ne '1' });
 like($refusal, qr/\AERROR:  25006(?!.*FATAL)/s, 'the refusal and the ROLLBACK are answered as usual');
-like($ping, qr/FATAL:  57P01: terminating connection after a refused write: the lease/, 'then the session ends');
+like($ping, qr/FATAL:  57P01: terminating connection: the lease/, 'then the session ends');
 cmp_ok(time - $frozen_at, '>', 2, 'but not during a short loss of the lease');
 
 # -- statements that begin afterwards, and would promise something
+my $off = 'SET pg_ha.fence_reads = off; ';
 my %refused = (
     'INSERT' => 'INSERT INTO other VALUES (-1)',
     'INSERT of nothing' => 'INSERT INTO other SELECT 1 WHERE false',
@@ -138,8 +148,21 @@ my %refused = (
     'EXECUTE' => 'PREPARE p AS INSERT INTO other VALUES (-1); EXECUTE p',
     'EXPLAIN ANALYZE' => 'EXPLAIN ANALYZE INSERT INTO other VALUES (-1)',
     'synchronous_commit = off' => 'SET synchronous_commit = off; INSERT INTO other VALUES (-1)',
-    'fence_reads = error' => 'SET pg_ha.fence_reads = error; SELECT count(*) FROM ledger',
-    'fence_reads = error, COPY TO' => 'SET pg_ha.fence_reads = error; COPY ledger TO STDOUT',
+    'SELECT' => 'SELECT count(*) FROM ledger',
+    'a parallel SELECT' => 'SET ' . PgHaCluster::always_parallel() . ' = on; SELECT count(*) FROM other',
+    'a materialized view' => 'TABLE seen',
+    'COPY TO' => 'COPY ledger TO STDOUT',
+    'COPY of a query' => 'COPY (TABLE ledger) TO STDOUT',
+    'DECLARE CURSOR' => 'BEGIN; DECLARE c CURSOR FOR SELECT a FROM other',
+    'a read of a sequence' => 'SELECT last_value FROM numbers',
+    'pg_sequences' => 'SELECT last_value FROM pg_sequences',
+    'lo_get()' => 'SELECT lo_get(4711)',
+    'lo_get() of a part' => 'SELECT lo_get(4711, 0, 1)',
+    'lo_open()' => 'SELECT lo_open(4711, 262144)',
+    'lo_export()' => "SELECT lo_export(4711, 'exported')",
+    'pg_largeobject' => 'TABLE pg_largeobject',
+    'LISTEN' => "${off}LISTEN news",
+    'LOCK TABLE in SHARE mode' => "${off}BEGIN; LOCK TABLE other IN SHARE MODE",
 );
 my $wal = $cluster->sql('london', 'SELECT pg_current_wal_insert_lsn()');
 for my $what (sort keys %refused) {
@@ -158,24 +181,25 @@ cmp_ok($written, '<', 2_000_000, "refusing early writes little WAL ($written byt
 
 # -- harmless ones: nobody else is promised anything
 my %allowed = (
-    'SELECT' => 'SELECT count(*) FROM other',
-    'SELECT 1 with fence_reads = error' => 'SET pg_ha.fence_reads = error; SELECT 1',
-    'status with fence_reads = error' => 'SET pg_ha.fence_reads = error; SELECT lease_left FROM ha_cluster',
-    'catalogs with fence_reads = error' => 'SET pg_ha.fence_reads = error; SELECT count(*) FROM pg_class',
-    'a parallel SELECT' => 'SET ' . PgHaCluster::always_parallel() . ' = on; SELECT count(*) FROM other',
+    'SELECT with fence_reads = off' => "${off}SELECT count(*) FROM other",
+    'lo_get() with fence_reads = off' => "${off}SELECT lo_get(4711)",
+    'SELECT 1' => 'SELECT 1',
+    'the status' => 'SELECT lease_left FROM ha_cluster',
+    'COPY of the status' => 'COPY (TABLE ha_members) TO PROGRAM \'cat >/dev/null\'',
+    'a catalog' => 'SELECT count(*) FROM pg_class',
+    'a parallel SELECT with fence_reads = off' => "${off}SET " . PgHaCluster::always_parallel() . ' = on; SELECT count(*) FROM other',
     'SHOW' => 'SHOW pg_ha.fence_reads',
     'an empty transaction' => 'BEGIN; COMMIT',
     'ROLLBACK' => 'BEGIN; SELECT pg_current_xact_id(); ROLLBACK',
-    'currval-like reading of a sequence' => 'SELECT last_value FROM numbers',
+    'a read of a sequence with fence_reads = off' => "${off}SELECT last_value FROM numbers",
     'CHECKPOINT' => 'CHECKPOINT',
     'pg_switch_wal()' => 'SELECT pg_switch_wal()',
     'pg_create_restore_point()' => "SELECT pg_create_restore_point('here')",
     'a physical slot' => "SELECT pg_create_physical_replication_slot('mine', true)",
     'its end' => "SELECT pg_drop_replication_slot('mine')",
-    'LISTEN' => 'LISTEN news',
     'ALTER SYSTEM' => "ALTER SYSTEM SET log_min_duration_statement = '10s'",
     'EXPLAIN' => 'EXPLAIN INSERT INTO ledger VALUES (-1, 0)',
-    'DECLARE CURSOR' => 'BEGIN; DECLARE c CURSOR FOR SELECT a FROM other; FETCH c; COMMIT',
+    'a cursor with fence_reads = off' => "${off}BEGIN; DECLARE c CURSOR FOR SELECT a FROM other; FETCH c; COMMIT",
 );
 for my $what ('a physical slot', sort grep { $_ ne 'a physical slot' } keys %allowed) {
     my ($status, undef, $error) = $cluster->try_sql('london', $allowed{$what}, 10);
@@ -184,16 +208,14 @@ for my $what ('a physical slot', sort grep { $_ ne 'a physical slot' } keys %all
 is($reader->ask('SELECT count(*) FROM ledger'), '0', 'the session that reads goes on');
 
 # -- autovacuum answers nobody and goes on; cutting off the empty end of a table takes an xid
-my $from = $cluster->log_size('london');
-$deleter->ask('ROLLBACK');
 $cluster->poll('london', "SELECT autovacuum_count > 0 FROM pg_stat_user_tables WHERE relname = 'busy'", 't', 'autovacuum goes on');
 $cluster->poll('london', "SELECT pg_relation_size('busy')", '0', 'and cuts off empty pages');
 is($cluster->sql('london', 'SELECT ha_is_primary()'), 'f', 'still fenced');
 unlike($cluster->log_text('london', $from), qr/autovacuum worker: ERROR/, 'without an error in the log');
 
-safety(is($cluster->sql('london', 'SELECT count(*) FILTER (WHERE a < 0), count(*) FROM other'), '0|1000', 'nothing was written'));
-is($cluster->sql('london', 'SELECT last_value FROM numbers'), $last_value, 'no number was taken from the sequence');
-safety(is($cluster->sql('london', 'SELECT count(*) FROM ledger'), 0, 'nor any prepared transaction committed'));
+safety(is($cluster->sql('london', "${off}SELECT count(*) FILTER (WHERE a < 0), count(*) FROM other"), '0|1000', 'nothing was written'));
+is($cluster->sql('london', "${off}SELECT last_value FROM numbers"), $last_value, 'no number was taken from the sequence');
+safety(is($cluster->sql('london', "${off}SELECT count(*) FROM ledger"), 0, 'nor any prepared transaction committed'));
 is($cluster->sql('london', q{SELECT string_agg(gid, ', ' ORDER BY gid) FROM pg_prepared_xacts}), 'early 1, early 2', 'both are left as they were');
 unlike($cluster->log_text('london'), qr/PANIC|terminating any other active/, 'no process fell over it');
 

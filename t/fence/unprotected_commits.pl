@@ -37,7 +37,7 @@ is(counted(), $before + 6, 'prepared transactions count at both ends');
 
 # -- a subscription has synchronous_commit = off
 $cluster->sql('london', 'CREATE DATABASE source');
-my $source = PgHaSession->new($cluster, "port=$port user=postgres dbname=source");
+my $source = PgHaSession->new($cluster, "port=$port user=postgres dbname=source options=-cpg_ha.fence_reads=off");    # it stays without a lease
 $source->ask($_) for 'CREATE TABLE news (id int PRIMARY KEY)', 'CREATE PUBLICATION news FOR TABLE news';
 $source->ask(q{SELECT pg_create_logical_replication_slot('news', 'pgoutput', false, true)});
 $cluster->sql('london', 'CREATE TABLE news (id int PRIMARY KEY)');
@@ -82,14 +82,14 @@ $gate->ask('BEGIN; LOCK TABLE news');
 $source->ask('INSERT INTO news VALUES (3)');
 my $end = $source->ask('SELECT pg_current_wal_insert_lsn()');
 $cluster->poll('london', q{SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'news'::regclass}, '1', 'the apply worker waits for a table');
+$log = $cluster->log_size('london');
 $cluster->freeze($_) for qw(paris rome);
 $cluster->poll('london', 'SELECT ha_is_primary()', 'f', 'the lease has ended');
-$log = $cluster->log_size('london');
-$gate->ask('ROLLBACK');
+$gate->leave;
 $cluster->wait_log('london', qr/logical replication (apply )?worker: ERROR:  cannot commit: the lease of this primary has ended/, 'its commit is refused', $log);
 is($cluster->sql('london', "SELECT confirmed_flush_lsn < '$end' FROM pg_replication_slots WHERE slot_name = 'news'"), 't',
     'and its publisher has been told nothing');
-safety(is($cluster->sql('london', 'SELECT count(*) FROM news'), '2', 'nothing was written'));
+safety(is($cluster->sql('london', 'SET pg_ha.fence_reads = off; SELECT count(*) FROM news'), '2', 'nothing was written'));
 $cluster->thaw($_) for qw(paris rome);
 $cluster->poll('london', 'SELECT count(*) FROM news', '3', 'with a lease it goes on');
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # One of three alone: a primary without a majority stops acknowledging and says so; a standby without a majority is not
-# elected, whether it has all rows or lacks some.  Reads go on, and the way back needs no operator.
+# elected, whether it has all rows or lacks some.  The way back needs no operator.
 use strict;
 use warnings;
 use FindBin;
@@ -25,7 +25,8 @@ my ($status, undef, $error) = $cluster->try_sql('london', 'INSERT INTO ledger VA
 isnt($status, 0, 'a commit is refused');
 like($error, qr/25006/, 'with SQLSTATE 25006');
 like($error, qr/HINT/, 'and a hint');
-is($cluster->sql('london', 'SELECT count(*) > 0 FROM ledger'), 't', 'reads go on');
+like(($cluster->try_sql('london', 'SELECT count(*) FROM ledger'))[2], qr/25006/, 'so is a read');
+is($cluster->sql('london', 'SET pg_ha.fence_reads = off; SELECT count(*) > 0 FROM ledger'), 't', 'unless it asks for rows that may be outdated');
 is($cluster->sql('london', 'SELECT failover_possible FROM ha_cluster'), 'f', 'ha_cluster: no failover is possible');
 isnt($cluster->sql('london', 'SELECT failover_reason FROM ha_cluster'), '', 'and why');
 

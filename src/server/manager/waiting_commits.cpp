@@ -10,9 +10,9 @@
 // finds its client gone; otherwise it ends when this server becomes a standby.  Who has no client, such as
 // autovacuum and the apply workers of subscriptions, waits on as ever.
 //
-// The manager worker looks at the clock and signals who waits; the session's own handler of that signal, which
-// PostgreSQL's client backends do not use, closes the socket.  Must never: touch a session that does not wait for
-// standbys.
+// The manager worker looks at the clock and signals every client backend.  The session's own handler of that signal
+// (session/cancelled_wait.cpp), which PostgreSQL's client backends do not use, closes the socket, or ends a session that
+// does not wait (session/fenced_session.cpp).  Must never: send it to a walsender or another process that does use it.
 #include "waiting_commits.hpp"
 
 #include "shared/compat.hpp"
@@ -22,18 +22,13 @@
 
 extern "C" {
 #include "access/xlog.h"
-#undef ENABLE_GSS // libpq/auth.h would need the Kerberos headers for one pointer that is not used here
-#include "libpq/auth.h"
 #include "miscadmin.h"
 #include "replication/syncrep.h"
-#include "replication/walsender.h"
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 }
 
-#include <cerrno>
 #include <csignal>
-#include <sys/socket.h>
 
 namespace pg_ha {
 
@@ -43,14 +38,14 @@ constexpr long look_again_ms = 100;
 constexpr long stop_poll_ms = 5;
 constexpr uint64 stop_timeout_ns = UINT64CONST(3000000000);
 
-// Runs at any moment in a session; calls nothing but what a signal handler may.
-void close_connection(SIGNAL_ARGS) {
-    int saved = errno;
-    bool waits = MyProc && const_cast<volatile PGPROC *>(MyProc)->syncRepState == SYNC_REP_WAITING;
-    if (waits && !lease_holds() && fence_wait_left_ms() == 0)
-        shutdown(MyProcPort->sock, SHUT_RDWR);
-    errno = saved;
-}
+// After a stall of this host, the node worker needs a moment to renew a lease that has long been gone.
+constexpr int renewal_ms = 400;
+
+// Nothing wakes this worker when the server gives up a long lease.
+constexpr long longest_sleep_ms = 2000;
+
+// When this worker first found the lease gone (BOOTTIME); 0: it holds.
+uint64 lease_missed_at = 0;
 
 struct Writers {
     bool any;        // a process has a transaction ID, so it may still come to wait
@@ -93,21 +88,23 @@ void finish_stop_despite_waiting_commits() {
     }
 }
 
-void waiting_commits_at_login(int status) {
-    if (status == STATUS_OK && !am_walsender)
-        pqsignal(SIGUSR2, close_connection);
-}
-
-// Whose handler finds that it does not wait any more does nothing.
+// Walsenders and autovacuum workers come from other lists than freeProcs.
 long end_waiting_commits() {
     if (RecoveryInProgress() || pg_atomic_read_u32(&shared->armed) == 0)
         return idle_ms; // woken when that changes
-    if (uint64 until = pg_atomic_read_u64(&shared->lease_until_ns), now = boot_now_ns(); now < until)
-        return static_cast<long>((until - now) / 1000000) + 1;
+    const uint64 now = boot_now_ns();
+    if (uint64 until = pg_atomic_read_u64(&shared->lease_until_ns); now < until) {
+        lease_missed_at = 0;
+        return Min(static_cast<long>((until - now) / 1000000) + 1, longest_sleep_ms);
+    }
+    if (lease_missed_at == 0)
+        lease_missed_at = now;
+    const bool may_be_renewed = now - lease_missed_at < Min(fence_wait_ms(), renewal_ms) * UINT64CONST(1000000);
     for (uint32 i = 0; i < ProcGlobal->allProcCount; i++) {
         const volatile PGPROC *process = &ProcGlobal->allProcs[i];
-        if (process->syncRepState == SYNC_REP_WAITING && process->pid != 0 && is_client_backend(process))
-            kill(process->pid, SIGUSR2);
+        const int pid = process->pid;
+        if (pid != 0 && process->procgloballist == &ProcGlobal->freeProcs && (!may_be_renewed || process->syncRepState == SYNC_REP_WAITING))
+            kill(pid, SIGUSR2);
     }
     return look_again_ms;
 }

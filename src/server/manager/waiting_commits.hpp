@@ -5,9 +5,6 @@
 
 namespace pg_ha {
 
-// For hooks.cpp.
-void waiting_commits_at_login(int status);
-
 // Ends what no client should wait for any longer.  Manager worker only; answers after how many ms to call it again.
 long end_waiting_commits();
 // Makes a stop immediate if a commit keeps waiting for standbys. The manager worker calls it last.

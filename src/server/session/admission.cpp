@@ -4,7 +4,7 @@
 // which makes libpq and the drivers built on it go on to the next host of their list.
 //
 // Turned away, after a short wait for better times, is who comes to
-//  - a primary that is fenced or deposed: it could only refuse his writes and show him old rows;
+//  - a primary that is fenced or deposed: it could only refuse his reads and writes;
 //  - a standby that was elected and is not open for writes yet: he would be told "read-only" and miss the
 //    primary that this server is about to be;
 //  - a member that an operator has fenced (member_fence.cpp); sessions that are open there already end with their next
@@ -20,12 +20,13 @@
 // Always let in: whoever streams WAL, a server that is being rewound to this one (without it there may be no majority, and
 // no lease), superusers, and members of pg_monitor, who look for the reason.  But their
 // applications look for the primary by its settings, so at a fenced primary they are told what is true: this session
-// is read-only.  It is so until there is a lease again.  A session that is open already is not touched.
+// is read-only.  It is so until there is a lease again.  For sessions that are open already, see fenced_session.cpp.
 //
 // Logical changes are rows that somebody else will keep: of a server that may have diverged nobody gets any, whoever asks.
 #include "admission.hpp"
 
 #include "driver/rejoin_journal.hpp"
+#include "fenced_session.hpp"
 #include "shared/compat.hpp"
 #include "shared/control_file.hpp"
 #include "shared/guc.hpp"
@@ -131,6 +132,7 @@ enum ReadOnly { never_read_only,
                 is_read_only };
 ReadOnly this_session = never_read_only;
 bool setting_is_ours = false; // its role or its database has not asked for it
+bool awaits_setup = false;
 
 const char *show_in_hot_standby() {
     return this_session == is_read_only || RecoveryInProgress() ? "on" : "off";
@@ -204,7 +206,11 @@ void admission_install() {
 // The transaction that sets up a session ends before its client is told the settings; what its role and database
 // want is known by then.  With PGC_S_OVERRIDE a SET of the session's own counts more, and a rollback changes nothing.
 [[gnu::hot]] void admission_at_transaction_event(XactEvent event) {
-    if (this_session != to_be_read_only || event != XACT_EVENT_PRE_COMMIT)
+    if (!awaits_setup || event != XACT_EVENT_PRE_COMMIT)
+        return;
+    awaits_setup = false;
+    watch_session();
+    if (this_session != to_be_read_only)
         return;
     this_session = is_read_only;
     setting_is_ours = !DefaultXactReadOnly;
@@ -213,6 +219,7 @@ void admission_install() {
 }
 
 void admission_at_login(Port *port, int status) {
+    awaits_setup = !am_walsender;
     if (status != STATUS_OK || !shared || pg_atomic_read_u32(&shared->armed) == 0 || always_streams())
         return;
     if (rewinds(port)) {

@@ -11,7 +11,9 @@
 #include "cancelled_wait.hpp"
 #include "core/planted.hpp"
 
+#include "fenced_session.hpp"
 #include "shared/drain.hpp"
+#include "shared/refusal.hpp"
 #include "shared/wake_sources.hpp"
 
 extern "C" {
@@ -19,7 +21,10 @@ extern "C" {
 #undef ENABLE_GSS // libpq/auth.h would need the Kerberos headers for one pointer that is not used here
 #include "libpq/auth.h"
 #include "miscadmin.h"
+#include "replication/syncrep.h"
 #include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
 #include "tcop/tcopprot.h"
 }
 
@@ -63,7 +68,24 @@ template <class... Given> void terminate(Given... given) {
         die(given...);
 }
 
+// The manager worker sends this signal while the lease is gone (manager/waiting_commits.cpp).
+void after_end_of_lease(SIGNAL_ARGS) {
+    int saved = errno;
+    if (!proc_exit_inprogress && !lease_holds() && lease_gone_ms() >= fence_wait_ms()) {
+        if (const_cast<volatile PGPROC *>(MyProc)->syncRepState == SYNC_REP_WAITING)
+            shutdown(MyProcPort->sock, SHUT_RDWR);
+        else if (must_end_without_lease() && !let_client_go())
+            end_fenced_session();
+    }
+    errno = saved;
+}
+
 } // namespace
+
+void waiting_commits_at_login(int status) {
+    if (status == STATUS_OK && !am_walsender)
+        pqsignal(SIGUSR2, after_end_of_lease);
+}
 
 // Before libraries of the session, such as PostGIS, put handlers of their own in front.
 void cancelled_wait_at_login(int status) {

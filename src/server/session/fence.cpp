@@ -20,7 +20,7 @@
 #include "fence.hpp"
 #include "cancelled_wait.hpp"
 #include "core/planted.hpp"
-#include "refused_session.hpp"
+#include "fenced_session.hpp"
 
 #include "shared/errcodes.hpp"
 #include "shared/guc.hpp"
@@ -227,6 +227,8 @@ LastCommit fence_last_commit() { return last_commit; }
 void fence_this_transaction() {
     ending.lease_wanted = true;
 }
+
+[[gnu::hot]] bool commit_needs_lease() { return ending.lease_wanted; }
 
 [[gnu::hot]] void expect_sequence_values() { ending.may_draw = true; }
 

@@ -6,6 +6,7 @@
 //
 // Never says that something was done that the cluster's record, or the server's role, does not show.
 #include "shared/compat.hpp"
+#include "fenced_session.hpp"
 #include "orders.hpp"
 #include "reservations.hpp"
 #include "shared/drain.hpp"
@@ -50,6 +51,7 @@ const pg_ha::Snapshot *next_snapshot(const pg_ha::Snapshot *last) {
 
 // Returns the snapshot after the election, after the wait for it has ended, or after the switchover was given up.
 const pg_ha::Snapshot *hand_over(const char *target) {
+    spare_this_request();
     end_wal_on_a_record();
     delay_restart();
     const Reply reply = ask_node_worker(mailbox::Switchover{target});

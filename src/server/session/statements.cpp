@@ -8,7 +8,8 @@
 //  - Statements that write (executor and utility): 25006 after pg_ha.fence_wait without a lease.
 //  - Functions whose effect shows before or without a commit record (sequences, notifications, logical
 //    messages): the same, and the end of their transaction is looked at although it takes no xid.
-//  - Statements that read tables, if pg_ha.fence_reads is error: the same, before and at the end.
+//  - Statements that read tables, sequences or large objects, unless pg_ha.fence_reads is off: the same, before and at
+//    the end.  So are LISTEN and LOCK TABLE, whatever that setting says.
 //  - After a promotion, any statement of an ordinary session that reads or writes tables waits, pg_ha.fence_wait
 //    at most, until the sync set has what it would see (shared->settled); then it is refused with HA006.
 //  - ALTER SYSTEM may not touch synchronous_standby_names: sync_rule.cpp would keep the value out, but
@@ -26,7 +27,7 @@
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
 #include "fence.hpp"
-#include "refused_session.hpp"
+#include "fenced_session.hpp"
 #include "sequence_copies.hpp"
 #include "shared/guc.hpp"
 #include "shared/manual_promotion.hpp"
@@ -42,6 +43,7 @@ extern "C" {
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_language.h"
+#include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -108,25 +110,42 @@ void before_write(const Node *statement) {
     expect_sequence_values(); // for identity columns, and triggers in C
     require_lease(statement);
     wait_until_settled(statement);
+    note_use_of_tables();
+    fence_this_transaction(); // NOTIFY takes its xid only after the first look at the transaction's end
 }
 
 bool reads_tables(const PlannedStmt *planned) {
     ListCell *cell;
     foreach (cell, planned->rtable) {
         const auto *entry = static_cast<const RangeTblEntry *>(lfirst(cell));
-        if (entry->rtekind == RTE_RELATION && entry->relkind != RELKIND_VIEW && entry->relid >= FirstNormalObjectId)
+        if (entry->rtekind == RTE_RELATION && entry->relkind != RELKIND_VIEW &&
+            (entry->relid >= FirstNormalObjectId || entry->relid == LargeObjectRelationId))
             return true;
     }
     return false;
 }
 
 // Looked at again when the transaction ends: a read was current only if the lease held until then.
+// A login event trigger may read, or no operator could log in.
+[[gnu::hot]] void fence_read() {
+    if (guc_fence_reads == fence_reads_off || !login_is_complete())
+        return;
+    if (!lease_holds()) {
+        Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
+        if (!wait_until(lease_holds, fence_wait_ms(), seen)) {
+            pg_atomic_fetch_add_u64(&shared->refused_commits, 1);
+            ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot read data: %s", why_fenced(seen)), detail_role(seen),
+                            errhint("SELECT * FROM ha_cluster shows why. To rescue this server's rows, which may be outdated, set "
+                                    "pg_ha.fence_reads to off.")));
+        }
+    }
+    note_use_of_tables();
+    fence_this_transaction();
+}
+
 void before_read(const Node *statement) {
     wait_until_settled(statement);
-    if (guc_fence_reads == fence_reads_off)
-        return;
-    require_lease(statement);
-    fence_this_transaction();
+    fence_read();
 }
 
 // ---- executor --------------------------------------------------------------------------------------------
@@ -149,6 +168,15 @@ bool shows_without_commit(Oid function) {
     default:
         return takes_advisory_lock(function);
     }
+}
+
+bool reads_without_executor(Oid function) {
+#if PG_VERSION_NUM >= 180000
+    if (function == F_PG_GET_SEQUENCE_DATA)
+        return true;
+#endif
+    return function == F_LO_OPEN || function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4 || function == F_LO_EXPORT ||
+           function == F_PG_SEQUENCE_LAST_VALUE;
 }
 
 // True for pg_promote(), and for a function that CREATE FUNCTION ... LANGUAGE internal has bound to the same code.
@@ -226,15 +254,21 @@ bool begins_block(const Node *statement) {
     return kind == TRANS_STMT_BEGIN || kind == TRANS_STMT_START;
 }
 
+// ACCESS SHARE is the lock of any SELECT, and pg_dump takes it.
+bool excludes_others(const Node *statement) {
+    return IsA(statement, LockStmt) && reinterpret_cast<const LockStmt *>(statement)->mode != AccessShareLock;
+}
+
 void before_utility(const Node *statement) {
     if (finishes_prepared(statement)) {
         fence_finishing_prepared(commits_prepared(statement));
     } else if (writes(statement)) {
         before_write(statement);
-        if (IsA(statement, NotifyStmt))
-            fence_this_transaction(); // its xid is taken after the first look at the transaction's end
-    } else if (IsA(statement, CopyStmt)) {
+    } else if (IsA(statement, CopyStmt) && reinterpret_cast<const CopyStmt *>(statement)->relation != nullptr) {
         before_read(statement); // of a whole table, without the executor
+    } else if (IsA(statement, ListenStmt) || excludes_others(statement)) {
+        require_lease(statement);
+        fence_this_transaction();
     }
     if (IsA(statement, LockStmt) || writes(statement))
         expect_table_locks();
@@ -299,11 +333,17 @@ bool takes_advisory_lock(Oid function) {
         refuse_promotion();
     if (object >= FirstNormalObjectId && applies())
         expect_sequence_values(); // it may be written in C, or be another name for nextval()
-    if (!shows_without_commit(object) || !applies())
+    if (reads_without_executor(object) && applies())
+        fence_read();
+    if (!shows_without_commit(object))
         return;
-    if (!lease_holds())
-        fence_check(psprintf("execute %s()", get_func_name(object)));
-    fence_this_transaction();
+    if (applies()) {
+        if (!lease_holds())
+            fence_check(psprintf("execute %s()", get_func_name(object)));
+        fence_this_transaction();
+    }
+    if (takes_session_advisory_lock(object))
+        note_lock_or_listen(); // also on a standby, whose locks outlast its promotion
 }
 
 [[gnu::hot]] void fence_utility(UtilityCall &call) {
@@ -321,6 +361,8 @@ bool takes_advisory_lock(Oid function) {
         before_utility(statement);
     else if (is_standby() && writes(statement))
         refuse_on_standby(statement);
+    if (IsA(statement, ListenStmt))
+        note_lock_or_listen();
     bool finished_prepared = fenced && finishes_prepared(statement);
     bool committed = finished_prepared && commits_prepared(statement);
     bool copies = fenced && copies_sequences(statement);

@@ -52,7 +52,7 @@ int guc_min_sync_standbys = 0;
 int guc_retention_size_mb = 10 * 1024;
 int guc_retention_time_s = 24 * 60 * 60;
 int guc_fence_wait_ms = -1;
-int guc_fence_reads = fence_reads_off;
+int guc_fence_reads = fence_reads_error;
 bool guc_require_synchronous_commit = false;
 int guc_http_port = 0;
 char *guc_http_address = nullptr;
@@ -331,7 +331,7 @@ void define_fence() {
                             "-1 means 0.5 s after the lease has expired, and 5 s while the primary changes.", &guc_fence_wait_ms, -1, -1,
                             INT_MAX, PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.fence_reads", "Sets what a primary without a lease does with statements that read tables.",
-                             "Another primary may have changed the rows already.", &guc_fence_reads, fence_reads_off,
+                             "Another primary may have changed the rows already.", &guc_fence_reads, fence_reads_error,
                              fence_reads_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.require_synchronous_commit",
                              "Refuses commits of sessions whose synchronous_commit is less than on.",
