@@ -11,7 +11,7 @@ use Test::More;
 use Trial;
 
 my %option;
-GetOptions(\%option, qw(name=s software=s rounds=i fault=s@ defaults)) or exit 2;
+GetOptions(\%option, qw(name=s software=s rounds=i fault=s@)) or exit 2;
 Test::More->builder->output(\*STDERR);
 
 my $trial = Trial->new(%option);
@@ -20,6 +20,8 @@ my $result = $trial->count;
 for my $path (@Trial::paths) {
     printf "%-16s %-8s %s\n", $option{name}, $path,
         join ', ', map {"$_ $result->{$path}{$_}"} 'accepted', @Trial::counts;
+    my $by_fault = $result->{$path}{by_fault};
+    printf "%25s %s\n", '', join ', ', map {"$_ $by_fault->{$_}"} sort keys %$by_fault if %$by_fault;
 }
 my @findings = Trial::findings($result);
 print "$option{name}: FINDING: $_\n" for @findings;

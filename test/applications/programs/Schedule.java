@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The scheduler Quartz with its clustered JDBC job store, which serializes its work with FOR UPDATE.
+import java.io.File;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.util.Properties;
+import java.util.Scanner;
 import org.quartz.Job;
 import org.quartz.JobBuilder;
 import org.quartz.JobExecutionContext;
@@ -19,9 +21,15 @@ public class Schedule implements Job {
 
     @Override
     public void execute(JobExecutionContext context) {
+        String number = context.getJobDetail().getKey().getName();
+        File hold = new File("hold");
         try {
-            Thread.sleep(1000);
-            System.out.println("done " + context.getJobDetail().getKey().getName());
+            if (hold.exists())
+                System.out.println("holding " + number);
+            do
+                Thread.sleep(100);
+            while (hold.exists());
+            System.out.println("done " + number);
         } catch (InterruptedException interruption) {
             Thread.currentThread().interrupt();
         }
@@ -49,9 +57,9 @@ public class Schedule implements Job {
         return new StdSchedulerFactory(properties).getScheduler();
     }
 
-    static void submit(Scheduler scheduler) throws InterruptedException {
-        for (;; Thread.sleep(500)) {
-            String number = Long.toString(System.currentTimeMillis());
+    static void submit(Scheduler scheduler) {
+        for (Scanner input = new Scanner(System.in); input.hasNextLine();) {
+            String number = input.nextLine();
             try {
                 scheduler.scheduleJob(JobBuilder.newJob(Schedule.class).withIdentity(number).requestRecovery().build(),
                                       TriggerBuilder.newTrigger().startNow().build());

@@ -15,7 +15,8 @@ Shipment = Struct.new(:number) do
   def perform
     order = Order.find(number)
     order.with_lock do
-      sleep 2 + rand
+      $stdout.write "holding #{number}\n" if File.exist?("hold")
+      loop { sleep 0.1; break unless File.exist?("hold") }
       order.update!(shipments: order.shipments + 1)
     end
     $stdout.write "done #{number}\n"
@@ -36,8 +37,7 @@ def work
 end
 
 # As in a web request, each use checks the connection out anew.
-def submit
-  number = (Time.now.to_f * 1000).to_i
+def submit(number)
   ActiveRecord::Base.connection_pool.with_connection do
     Order.transaction { Delayed::Job.enqueue(Shipment.new(Order.create!(id: number).id)) }
   end
@@ -49,5 +49,5 @@ end
 case ARGV.first
 when "install" then install
 when "worker" then work
-when "user" then loop { submit || sleep(0.75) }
+when "user" then $stdin.each_line { |line| submit(line.to_i) }
 end

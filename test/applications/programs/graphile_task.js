@@ -3,8 +3,9 @@
 // A task of graphile-worker.
 /* eslint-env node */
 "use strict";
+const hold = require("./hold");
 
 module.exports = async ({ number }) => {
-    await new Promise((resolve) => setTimeout(resolve, 1500));
+    await hold(number);
     console.log(`done ${number}`);
 };

@@ -29,7 +29,12 @@ function transport(): Transport\DoctrineTransport
 
 function handle(Work $work): void
 {
-    usleep(200000);
+    if (file_exists('hold')) {
+        echo "holding $work->number\n";
+    }
+    do {
+        usleep(100000);
+    } while (file_exists('hold'));
     echo "done $work->number\n";
 }
 
@@ -41,8 +46,7 @@ if ($argv[1] === 'install') {
     (new Messenger\Worker(['jobs' => transport()], $bus))->run();
 } else {
     // As in a web request, each message has a new connection.
-    for (;; usleep(400000)) {
-        $number = (int) (microtime(true) * 1000);
+    while ($number = (int) fgets(STDIN)) {
         try {
             transport()->send(new Messenger\Envelope(new Work($number)));
             echo "accepted $number\n";
