@@ -36,7 +36,7 @@ our %prepared = (read => 'SELECT tag FROM item', change => 'UPDATE item SET tag 
 
 # PostgreSQL may analyze a statement again at any time, so only a session's first use of these has one right answer.
 my @first_uses = (map({ "EXECUTE $_" } qw(secret digits)),
-    map { "SELECT public.$_()" } qw(literals typed calls_secret));
+    map { "SELECT public.$_()" } qw(literals typed calls_secret calls_mislabeled));
 
 sub shared_objects {
     return <<'END';
@@ -59,6 +59,9 @@ CREATE FUNCTION literals() RETURNS text STABLE LANGUAGE plpgsql
 CREATE FUNCTION secret() RETURNS int STABLE LANGUAGE sql AS 'SELECT 7';
 REVOKE ALL ON FUNCTION secret FROM PUBLIC; GRANT EXECUTE ON FUNCTION secret TO tenant;
 CREATE FUNCTION calls_secret() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT public.secret()); END';
+CREATE FUNCTION mislabeled() RETURNS text IMMUTABLE RETURN concat_ws(' ', current_setting('lock_timeout'),
+    coalesce(current_setting('app.tenant', true), ''), current_setting('application_name'));
+CREATE FUNCTION calls_mislabeled() RETURNS text STABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.mislabeled(); END';
 ALTER DATABASE postgres SET session_preload_libraries = plpgsql;
 END
 }

@@ -17,6 +17,7 @@ extern "C" {
 #include "catalog/pg_type.h"
 #include "storage/bufmgr.h"
 #include "storage/sinval.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
 }
@@ -35,6 +36,7 @@ uint64 settings_of_plans = 0;
 
 // Any setting can be part of a plan, through a function that is wrongly marked IMMUTABLE.
 bool has_immutable_code = false;
+uint64 application_of_plans = 0; // the hash of application_name, in which clients differ without any SET
 
 // Since the current client has got this backend.
 struct CacheUse {
@@ -42,6 +44,7 @@ struct CacheUse {
     bool has_seen_other_settings = false; // that can change a plan
     bool has_changed_settings = false;    // of any kind
     bool has_seen_other_path = false;     // also if it was only local
+    bool may_have_assigned = false;       // any setting, however briefly
 };
 CacheUse cache_use;
 
@@ -130,6 +133,14 @@ void assign_shared_search_path(const char *value, void *extra) {
         recheck_compiled_functions();
 }
 
+// PostgreSQL tracks the search path itself, and most SET clauses have nothing else.
+bool sets_more_than_path(HeapTuple function) {
+    bool is_null = false;
+    const Datum clauses = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_proconfig, &is_null);
+    const ArrayType *all = is_null ? nullptr : DatumGetArrayTypeP(clauses); // NOLINT(performance-no-int-to-ptr)
+    return all != nullptr && (ARR_DIMS(all)[0] > 1 || strncmp(VARDATA(ARR_DATA_PTR(all)), "search_path=", 12) != 0);
+}
+
 // ---- temp_buffers ----
 
 GucIntCheckHook check_of_temp_buffers = nullptr;
@@ -162,6 +173,13 @@ void share_caches() {
             watch_setting(setting, note_assigned_setting);
 }
 
+// A custom setting has no assign hook before its first assignment, so this file watches the ways to assign one.
+void note_possible_assignment() {
+    cache_use.may_have_assigned = true;
+    if (has_immutable_code)
+        note_assigned_setting();
+}
+
 // The settings of a library that was loaded after the login are not watched.
 void check_settings_of_plans() {
     if (static uint64 seen = 0; std::exchange(seen, count_settings_reports()) == count_settings_reports())
@@ -182,7 +200,8 @@ void pass_caches_to_client(bool has_other_settings) {
     cache_use.has_changed_settings |= has_other_settings;
     const uint64 settings = hash_of_plan_settings();
     const bool discards = cache_use.plans_are_private || settings != settings_of_plans ||
-                          (cache_use.has_changed_settings && has_immutable_code);
+                          (has_immutable_code && (cache_use.has_changed_settings || cache_use.may_have_assigned ||
+                                                  hash_of_text(application_name, 0) != application_of_plans));
     if (discards)
         ResetPlanCache();
     if (discards || cache_use.has_changed_settings || cache_use.has_seen_other_path)
@@ -206,7 +225,12 @@ void before_cached_function(HeapTuple row) {
         return;
     const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
     const bool is_sql = function->prolang == SQLlanguageId;
-    has_immutable_code = has_immutable_code || function->provolatile == PROVOLATILE_IMMUTABLE;
+    if (sets_more_than_path(row))
+        note_possible_assignment();
+    if (function->provolatile == PROVOLATILE_IMMUTABLE) {
+        has_immutable_code = true;
+        application_of_plans = hash_of_text(application_name, 0);
+    }
     cache_use.plans_are_private = cache_use.plans_are_private || (is_sql && inlines_clock_literal(row));
     if (!is_sql || PG_VERSION_NUM >= 180000)
         check_compiled_function(function->oid);

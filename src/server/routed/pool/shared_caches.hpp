@@ -26,6 +26,7 @@ void check_settings_of_plans();
 
 // These have no effect outside a pool.
 void note_new_object(Oid catalog);
+void note_possible_assignment();            // before SET, RESET and set_config()
 void before_cached_function(HeapTuple row); // in SQL or PL/pgSQL, or an alias of a built-in one
 
 // For hooks.cpp.
