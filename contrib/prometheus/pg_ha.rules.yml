@@ -53,7 +53,9 @@ groups:
           summary: "{{ $labels.member }} of {{ $labels.scope }} is unreachable from all other members"
 
       - alert: PgHaNotStreaming
-        expr: max by (scope, member) (pg_ha_member_streaming) == 0
+        expr: >
+          max by (scope, member) (pg_ha_member_streaming) == 0
+          unless on (scope, member) pg_ha_member_awaits_apply_delay == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -87,9 +89,11 @@ groups:
           summary: "A failover in {{ $labels.scope }} would take {{ $value | humanizeDuration }}"
           description: "ha_fitness shows the replay lag and promotion time of each standby."
 
-      # A standby with recovery_min_apply_delay needs a limit of its own: {member!="db4"}.
       - alert: PgHaLag
-        expr: pg_ha_member_lag_seconds > 60 and on (scope, name) patroni_primary == 1
+        # A delayed standby may be behind by its delay.
+        expr: >
+          pg_ha_member_lag_seconds > 60 and on (scope, name) patroni_primary == 1
+          unless pg_ha_member_lag_seconds <= pg_ha_member_apply_delay_seconds + 60
         for: 2m
         labels: {severity: warning}
         annotations:

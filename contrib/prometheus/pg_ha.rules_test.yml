@@ -2,6 +2,25 @@
 rule_files: [pg_ha.rules.yml]
 evaluation_interval: 15s
 tests:
+  - name: of two delayed standbys, only the broken one raises alarms
+    interval: 15s
+    input_series:
+      - {series: 'patroni_primary{scope="c",name="a"}', values: '1x60'}
+      - {series: 'pg_ha_member_apply_delay_seconds{scope="c",name="a",member="b"}', values: '3600x60'}
+      - {series: 'pg_ha_member_awaits_apply_delay{scope="c",name="a",member="b"}', values: '1x60'}
+      - {series: 'pg_ha_member_streaming{scope="c",name="a",member="b"}', values: '0x60'}
+      - {series: 'pg_ha_member_lag_seconds{scope="c",name="a",member="b"}', values: '3601x60'}
+      - {series: 'pg_ha_member_apply_delay_seconds{scope="c",name="a",member="d"}', values: '3600x60'}
+      - {series: 'pg_ha_member_awaits_apply_delay{scope="c",name="a",member="d"}', values: '0x60'}
+      - {series: 'pg_ha_member_streaming{scope="c",name="a",member="d"}', values: '0x60'}
+      - {series: 'pg_ha_member_lag_seconds{scope="c",name="a",member="d"}', values: '3700x60'}
+    promql_expr_test:
+      - expr: 'count by (alertname, member) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PgHaNotStreaming",member="d"}', value: 1}
+          - {labels: '{alertname="PgHaLag",member="d"}', value: 1}
+
   - name: a healthy cluster that fails over once
     interval: 15s
     input_series:

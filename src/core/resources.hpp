@@ -42,8 +42,10 @@ enum class Resource : std::uint8_t {
     copied_segments,
     copy_failures,
     backup_seconds,
+    apply_delay,
+    awaits_apply_delay,
 };
-inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::backup_seconds) + 1;
+inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::awaits_apply_delay) + 1;
 
 enum class ResourceType : std::uint8_t {
     real,
@@ -96,6 +98,8 @@ inline constexpr std::array<ResourceInfo, resource_count> resource_table = {{
     {"second_copied_segments", ResourceType::integer, 1, "Position of the copy to the second repository, in segments."},
     {"second_copy_failures", ResourceType::integer, 1, "Copies of WAL to the second repository that failed in a row."},
     {"running_backup_seconds", ResourceType::integer, 1, "How long the current scheduled backup has run."},
+    {"apply_delay_seconds", ResourceType::real, 1000, "The setting recovery_min_apply_delay of a standby."},
+    {"awaits_apply_delay", ResourceType::flag, 1, "1 if a read replica cannot stream before that delay has passed."},
 }};
 
 // Plain data, fit for shared memory. All zero means that nothing is known.

@@ -70,10 +70,15 @@ bool is_primary(const Query &, const HttpView &view) {
     return view.leads;
 }
 
+// A delayed standby is only for those who ask for one.
+bool is_readable(const Query &query, const HttpView &view) {
+    return is_up(view) && view.readable && (!has_tag(view.tags, "delayed") || parameter(query, "tag_delayed") == *find_tag(view.tags, "delayed"));
+}
+
 bool takes_reads(const Query &query, const HttpView &view) {
     const std::string state = parameter(query, "replication_state");
     const std::optional<std::uint64_t> lag_max = parse_size(parameter(query, "lag"));
-    return is_up(view) && view.in_recovery && view.readable && !has_tag(view.tags, "noloadbalance") &&
+    return is_readable(query, view) && view.in_recovery && !has_tag(view.tags, "noloadbalance") &&
            (state.empty() || state == replication_state(view)) &&
            (!lag_max || (view.known && behind(view, false) <= *lag_max)) && tags_match(query, view.tags);
 }
@@ -130,7 +135,7 @@ bool is_ready(const Query &query, const HttpView &view) {
     if (view.leads)
         return true;
     const std::uint64_t lag_max = parse_size(parameter(query, "lag")).value_or(view.lag_max);
-    return is_up(view) && view.readable && view.known && replication_state(view) == "streaming" &&
+    return is_readable(query, view) && view.known && replication_state(view) == "streaming" &&
            behind(view, parameter(query, "mode") == "write") <= lag_max;
 }
 

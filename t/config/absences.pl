@@ -52,7 +52,8 @@ like(change(q{replace('work_mem = 5MB', 'host all app all reject')}), qr/WARNING
     'a change warns about a member that is down');
 $cluster->poll($_, 'SHOW work_mem', '5MB', "$_ has applied the change") for qw(london paris);
 $cluster->power_off(qw(london paris));
-$cluster->write_node_settings('rome', 'pg_ha.replication_conninfo' => "'user=nobody'");
+$cluster->write_node_settings('rome', 'pg_ha.replication_conninfo' => "'user=nobody'",
+    'pg_ha.max_read_age' => 0);    # or the age limit would refuse the client first
 $cluster->launch('rome');
 is(first_answer('rome'), '4MB', 'without a primary, rome admits a client with its older version');
 $cluster->launch($_) for qw(london paris);

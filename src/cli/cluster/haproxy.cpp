@@ -7,6 +7,7 @@
 #include "client/failure.hpp"
 #include "core/address_text.hpp"
 #include "connection_option.hpp"
+#include "reason_codes.hpp"
 #include "status.hpp"
 
 #include <iostream>
@@ -28,10 +29,10 @@ constexpr const char *head = R"(defaults
     option redispatch 1
 )";
 
-std::string servers(const Answer &members, bool https) {
+std::string servers(const Answer &members, bool https, bool for_reads) {
     std::string text;
     for (std::size_t row = 0; row < members.rows(); row++) {
-        if (members.text(row, "kind") == "witness")
+        if (members.text(row, "kind") == "witness" || (for_reads && has_reason(members, row, Reason::delayed)))
             continue;
         const std::string name = members.text(row, "name"), port = members.text(row, "http_port");
         if (port.empty())
@@ -54,8 +55,8 @@ std::string section(const std::string &name, int port, const std::string &path, 
 } // namespace
 
 std::string haproxy_configuration(const Answer &members, bool https) {
-    const std::string all = servers(members, https);
-    return head + section("primary", 5000, "/primary", all) + section("replicas", 5001, "/replica", all) +
+    return head + section("primary", 5000, "/primary", servers(members, https, false)) +
+           section("replicas", 5001, "/replica", servers(members, https, true)) +
            "    server PRIMARY 127.0.0.1:5000 backup\n"; // while there is no standby; no member has capitals in its name
 }
 

@@ -23,6 +23,8 @@ constexpr ReasonForms reason_forms[] = {
     {Reason::read_replica, "read_replica", "pg_ha.voter is off"},
     {Reason::removal_planned, "removal_planned", "is due for removal"},
     {Reason::link_refused, "link_refused", "its address answers, but"},
+    {Reason::delayed, "delayed", "delayed standby"},
+    {Reason::awaits_delay, "awaits_delay", "streams after its delay"},
 };
 
 } // namespace

@@ -7,7 +7,7 @@
 
 namespace pg_ha::cli {
 
-enum class Reason { rejoining, lower_limits, read_replica, removal_planned, link_refused };
+enum class Reason { rejoining, lower_limits, read_replica, removal_planned, link_refused, delayed, awaits_delay };
 
 bool has_reason(const Answer &members, std::size_t row, Reason reason);
 

@@ -301,6 +301,8 @@ Health judge(const View &view) {
             degraded(name + " is fenced by an operator");
         if (liveness != "alive")
             degraded(name + " is " + (liveness.empty() ? "not known to be alive" : liveness));
+        else if (has_reason(members, row, Reason::awaits_delay))
+            health.obstacles.push_back(name + " does not stream before its delay has passed");
         else if (members.text(row, "kind") != "witness" && !is_primary && !members.is_true(row, "streaming"))
             degraded(name + " does not stream");
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Each string names every server, so it stays right whoever leads: libpq asks one after the other for its role.  One that
+// Each string names every server, except a delayed standby for reads, so it stays right whoever leads:
+// libpq asks one after the other for its role.  One that
 // stands still would keep it waiting without connect_timeout, and a host that has lost its power for hours without the others.
 // User and database are the client's business.
 #include "uri.hpp"
@@ -9,6 +10,7 @@
 #include "client/failure.hpp"
 #include "core/address_text.hpp"
 #include "connection_option.hpp"
+#include "reason_codes.hpp"
 #include "status.hpp"
 #include "cli/output/table.hpp"
 
@@ -22,16 +24,19 @@ namespace {
 
 constexpr int balances_from = 160000; // older ones refuse a string that has load_balance_hosts
 
+std::string start_of_uri(const Answer &members, bool for_reads) {
+    std::string servers;
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (members.text(row, "kind") != "witness" && !(for_reads && has_reason(members, row, Reason::delayed)))
+            servers += (servers.empty() ? "" : ",") + host_and_port(members.text(row, "postgres_host"), members.text(row, "postgres_port"));
+    return "postgresql://" + servers + "/?connect_timeout=3&keepalives_idle=5&keepalives_interval=5&tcp_user_timeout=10000&target_session_attrs=";
+}
+
 } // namespace
 
 Uris client_uris(const Answer &members, int libpq) {
-    std::string servers;
-    for (std::size_t row = 0; row < members.rows(); row++)
-        if (members.text(row, "kind") != "witness")
-            servers += (servers.empty() ? "" : ",") + host_and_port(members.text(row, "postgres_host"), members.text(row, "postgres_port"));
-    const std::string start = "postgresql://" + servers + "/?connect_timeout=3&keepalives_idle=5&keepalives_interval=5"
-                                                          "&tcp_user_timeout=10000&target_session_attrs=";
-    return {start + "read-write", start + "prefer-standby" + (libpq >= balances_from ? "&load_balance_hosts=random" : "")};
+    return {start_of_uri(members, false) + "read-write",
+            start_of_uri(members, true) + "prefer-standby" + (libpq >= balances_from ? "&load_balance_hosts=random" : "")};
 }
 
 int run_uri(const UriOptions &options) {

@@ -54,6 +54,16 @@ TEST(Health, AServerThatTakesNoReads) {
     EXPECT_EQ(yes(view), of_standby);
 }
 
+TEST(Health, ADelayedStandbyTakesOnlyTheReadsThatAskForIt) {
+    HttpView view = standby_view();
+    view.tags = {{"delayed", "true"}, {"rack", "b"}};
+    EXPECT_EQ(yes(view), "/health /liveness");
+    EXPECT_EQ(yes(view, "?tag_rack=b"), "/health /liveness");
+    EXPECT_EQ(yes(view, "?tag_delayed=true"), of_standby);
+    view.readable = false;
+    EXPECT_EQ(yes(view, "?tag_delayed=true"), "/health /liveness");
+}
+
 TEST(Health, NobodyMayReadWhatWasPerhapsNeverCommitted) {
     HttpView view = standby_view();
     view.readable = false;

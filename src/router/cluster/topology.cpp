@@ -21,6 +21,12 @@ bool is_alive_for(const Server &reporter, const Server &other) {
     return entry != reporter.peers.end() && entry->second.alive;
 }
 
+// A delayed standby never reports that it takes reads. It lists its tag "delayed" only while it can serve them.
+bool wants_delay(const ReadPolicy &policy) {
+    const auto tag = policy.tags.find("delayed");
+    return tag != policy.tags.end() && tag->second != "false";
+}
+
 } // namespace
 
 void Topology::take_options(const Options &options) {
@@ -54,7 +60,7 @@ void Topology::take_status(Server &server, std::string_view cluster, const routi
     server.term = status.term;
     server.takes_writes = status.takes_writes;
     server.has_tags = matching_tags == policy_.tags.size();
-    server.takes_reads = status.takes_reads && server.has_tags;
+    server.takes_reads = (status.takes_reads || wants_delay(policy_)) && server.has_tags;
     server.in_own_zone = !policy_.zone.empty() && status.zone == policy_.zone;
     server.is_full = status.is_full;
     server.at_limit = status.at_limit;
@@ -122,7 +128,7 @@ std::vector<ServerPointer> Topology::fit_standbys() {
     for (const ServerPointer &server : servers_) {
         const std::int64_t lag =
             std::max(lag_reported_by(*server, *server), primary_ ? lag_reported_by(*primary_, *server) : -1);
-        server->lags = lag > policy_.lag_bytes_max / (server->lags ? 2 : 1);
+        server->lags = !wants_delay(policy_) && lag > policy_.lag_bytes_max / (server->lags ? 2 : 1);
         if (counts(*server) && server->takes_reads && !server->lags && !server->is_avoided && !server->is_stale &&
             (!primary_ || is_alive_for(*primary_, *server)))
             fit.push_back(server);

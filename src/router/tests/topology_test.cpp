@@ -108,6 +108,23 @@ TEST(Discovery, AnOptionThatNoMemberMatchesIsFoundOnceAllHaveAnswered) {
     EXPECT_EQ(report(0, "disk", "north"), "");
 }
 
+TEST(Topology, OnlyTheTagDelayedLeadsReadsToADelayedStandby) {
+    const auto is_chosen = [](const std::string &wanted, bool lists_tag) {
+        Topology topology(options_of({"--hosts", "a", "--read-port", "6433", "--tag", wanted}));
+        std::string tags, members;
+        routing::encode(tags, routing::NamedValue{"rack", "b"});
+        if (lists_tag)
+            routing::encode(tags, routing::NamedValue{"delayed", "true"});
+        routing::encode(members, routing::ListedMember{"a", "a", 5432, true, std::int64_t{1} << 30});
+        topology.take_status(*topology.servers().at(0), "ours", {.name = "a", .tags = tags, .members = members});
+        topology.update();
+        return !topology.read_servers().empty();
+    };
+    EXPECT_TRUE(is_chosen("delayed", true));
+    EXPECT_FALSE(is_chosen("delayed", false));
+    EXPECT_FALSE(is_chosen("rack=b", true));
+}
+
 TEST(Options, UnsafeOrContradictoryOnesAreRefused) {
     for (std::vector<std::string> wrong :
          std::vector<std::vector<std::string>>{{"--listen", "*"},

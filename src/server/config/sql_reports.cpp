@@ -190,7 +190,10 @@ std::string drift_of(const MemberRow &member, const ConfigStatus &own, int64 new
         return name + " has configuration drift";
     if (std::isnan(version))
         return name + " reports no configuration version (pg_ha before 1.2?)";
-    const bool just_changed = own.version == newest && boot_now_ns() - own.loaded_ns < follow_grace_ns;
+    // Only a server that has the newest version knows how long ago that came.
+    const auto delay_ns = static_cast<uint64>(std::fmax(member.resources[Resource::apply_delay], 0) * second_ns);
+    const bool just_changed =
+        own.version == newest ? boot_now_ns() - own.loaded_ns < follow_grace_ns + delay_ns : delay_ns > 0;
     if (version < static_cast<double>(newest) && !just_changed)
         return name + " has configuration version " + std::to_string(std::lround(version)) + " of " +
                std::to_string(newest);

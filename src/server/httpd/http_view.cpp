@@ -12,6 +12,7 @@
 #include "shared/guc.hpp"
 #include "core/tags.hpp"
 #include "net/addresses.hpp"
+#include "shared/read_limit.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/sessions.hpp"
 #include "shared/verification.hpp"
@@ -19,6 +20,7 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "access/xlogrecovery.h"
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 }
@@ -164,6 +166,8 @@ ServerView::ServerView()
     view_.started = seconds_of(PgStartTime);
     view_.node_name = guc_node_name;
     view_.tags = parse_tags(guc_tags).value_or(Tags{});
+    if (recovery_min_apply_delay > 0 && !has_tag(view_.tags, "delayed"))
+        view_.tags.insert(view_.tags.begin(), {"delayed", "true"});
     view_.lag_max = static_cast<std::uint64_t>(guc_max_lag_on_failover_kb) * 1024;
     view_.priority = guc_failover_priority;
     view_.lease_ms = guc_lease_duration_ms;
@@ -293,7 +297,7 @@ const HttpView &ServerView::look() {
     const bool open = !view_.in_recovery || snapshot_->hot_standby;
     view_.state = stopping_ ? ServerState::stopping : open ? ServerState::running
                                                            : ServerState::starting;
-    view_.readable = !is_unverified() && view_.role != "promoting" && pg_atomic_read_u32(&shared->fenced) == 0;
+    view_.readable = !is_unverified() && view_.role != "promoting" && pg_atomic_read_u32(&shared->fenced) == 0 && !is_too_old_for_reads();
 
     const uint64 now = boot_now_ns();
     const uint64 until = pg_atomic_read_u64(&shared->lease_until_ns);

@@ -6,8 +6,10 @@
 // read pg_wal to the end (I11). It has no position before that first happens.
 #include "local_state.hpp"
 
+#include "core/read_age.hpp"
 #include "driver/replay_delay.hpp"
 #include "shared/backend.hpp"
+#include "shared/read_limit.hpp"
 #include "shared/watermark.hpp"
 #include "startup_process.hpp"
 
@@ -21,6 +23,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <span>
 
 namespace pg_ha {
 
@@ -119,6 +122,23 @@ ReplayProgress measure_replay(const LocalState &local) {
     ReplayProgress progress = meter.observe(local.position.lsn, local.replayed, startup_activity(now), now);
     progress.paused = GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
     return progress;
+}
+
+void renew_read_limit(const Snapshot &cluster, Instant now) {
+    static ReadAge age(Instant{std::chrono::nanoseconds(pg_atomic_read_u64(&shared->reads_until_ns))}, now);
+    uint64 primary = 0, replayed = 0;
+    for (const MemberRow &row : std::span(cluster.members, cluster.member_count)) {
+        // A standby that is partitioned only from the primary learns of it through the others.
+        if (strcmp(row.role, "primary") == 0 && strcmp(row.liveness, "unreachable") != 0)
+            primary = std::max(primary, row.lsn);
+        // The primary's WAL can end inside a record, which no standby can replay.
+        if (row.self && row.streaming)
+            replayed = startup_activity(now) == StartupActivity::waits_for_wal ? row.lsn : row.replayed_lsn;
+    }
+    // It takes the members up to `silence_ms` to notice that the primary is gone.
+    const std::chrono::milliseconds limit(std::max(guc_max_read_age_s * 1000, 2 * cluster.silence_ms));
+    const Instant until = age.look(Lsn{primary}, Lsn{replayed}, limit, now);
+    pg_atomic_write_u64(&shared->reads_until_ns, static_cast<uint64>(until.time_since_epoch().count()));
 }
 
 } // namespace pg_ha

@@ -22,6 +22,7 @@
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
 #include "shared/wal_files.hpp"
+#include "local_state.hpp"
 #include "process.hpp"
 #include "quick_stop.hpp"
 #include "rejoin_turn.hpp"
@@ -354,6 +355,7 @@ void NodeWorker::write_status() {
         fill_passive_snapshot(guc_node_name, GetSystemIdentifier(), passive_reason_, snapshot_.get());
     }
     fill_recovery(snapshot_.get());
+    renew_read_limit(*snapshot_, now);
     shared->snapshot.write(*snapshot_);
     announce_snapshot();
     if (driver())

@@ -10,10 +10,12 @@
 #include "shared/health.hpp"
 #include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
+#include "startup_process.hpp"
 
 extern "C" {
 #include "access/timeline.h"
 #include "access/xlog.h"
+#include "access/xlogrecovery.h"
 }
 
 #include <algorithm>
@@ -85,6 +87,10 @@ void publish_outside(const Prober &prober) {
     if (boot_now_ns() < pg_atomic_read_u64(&session_table->prepare_until_ns))
         seen.successor = static_cast<NodeId>(pg_atomic_read_u64(&session_table->prepared_successor));
     seen.resources = own_resources();
+    seen.resources.set(Resource::apply_delay, RecoveryInProgress() ? recovery_min_apply_delay / 1e3 : 0);
+    // PostgreSQL starts a stream only when it has replayed the WAL that it has. Commits may need a voter's stream.
+    seen.resources.set(Resource::awaits_apply_delay,
+                       !guc_voter && pg_atomic_read_u32(&shared->stream_active) == 0 && replay_waits_for_trigger());
     seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();
     OuterSlotTable table;

@@ -54,6 +54,17 @@ void fill_logical_slots(const MemberStatus &from, const SharedSlots &slots, Memb
     put(row->reason_codes, from.reason_codes + (from.reason_codes.empty() ? "" : ",") + "slots_at_risk");
 }
 
+// A standby that has restarted is not ready before its delay has passed, which needs no attention.
+void fill_delay(MemberRow *row) {
+    if (!(row->resources[Resource::apply_delay] > 0))
+        return;
+    const bool awaits = row->resources[Resource::awaits_apply_delay] == 1;
+    put(row->reason, row->reason + std::string(row->reason[0] != '\0' ? "; " : "") + (awaits ? "delayed standby, which streams after its delay" : "delayed standby"));
+    put(row->reason_codes, row->reason_codes + std::string(row->reason_codes[0] != '\0' ? "," : "") + (awaits ? "delayed,awaits_delay" : "delayed"));
+    if (awaits && strcmp(row->defects, "not_ready") == 0)
+        row->defects[0] = row->defect_detail[0] = '\0';
+}
+
 void fill_member(const MemberStatus &from, MemberRow *row) {
     const LocalState &local = from.report.local;
     row->id = raw(from.member.id);
@@ -94,6 +105,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->reserves_transactions = outside.reserves_transactions;
     fill_logical_slots(from, outside.logical_slots, row);
     row->resources = outside.resources.older_by_ms(row->last_heard_ms);
+    fill_delay(row);
 }
 
 int index_of(const Status &status, NodeId id) {

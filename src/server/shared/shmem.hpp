@@ -369,6 +369,9 @@ struct Shared {
     // worker.  Reader: backends, as above.
     pg_atomic_uint32 fenced;
 
+    // Until when this standby's data is within the age limit (BOOTTIME).  Writer: node worker.  Readers: read_limit.hpp.
+    pg_atomic_uint64 reads_until_ns;
+
     // When this standby has lost its primary (BOOTTIME); 0: it follows one, has voted for another, or never had one.
     // Writer: node worker.  Reader: backends, which hold new sessions for a moment.
     pg_atomic_uint64 primary_lost_ns;

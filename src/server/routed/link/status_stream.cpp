@@ -98,8 +98,9 @@ Oid object_whose_backends_yield() {
 
 std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     std::string tags;
-    for (const Tag &tag : view.tags)
-        routing::encode(tags, routing::NamedValue{tag.name, tag.value});
+    for (const Tag &tag : view.tags) // a router that asks for the tag "delayed" goes by that tag instead of takes_reads
+        if (tag.name != "delayed" || (view.known && health({"/replica", {{"tag_delayed", tag.value}}}, view) == true))
+            routing::encode(tags, routing::NamedValue{tag.name, tag.value});
     std::string members;
     for (const HttpMember &member : view.members)
         if (!member.witness)
