@@ -4,7 +4,7 @@
 // COMMIT may be answered only if the lease still holds and, in synchronous mode, the quorum has
 // the commit record.  Time itself fences: no worker has to run for a lease to end.
 //
-// Two looks per writing transaction, one clock reading each; a transaction without an xid pays nothing.
+// Two looks per writing transaction, one clock reading each; a transaction that only reads pays for the first.
 //  1. Before (PRE_COMMIT, PRE_PREPARE, and before COMMIT PREPARED and ROLLBACK PREPARED): wait
 //     pg_ha.fence_wait for the lease, then ERROR 25006, which rolls back.
 //  2. After the commit record and the wait for the standbys (COMMIT, PREPARE): nothing can be undone and
@@ -55,6 +55,7 @@ namespace {
 // Of the transaction that is ending; set before its record is written, used after it.
 struct Ending {
     bool lease_wanted;      // looked at although it has no xid
+    bool has_read;          // data under pg_ha.fence_reads, which needs only the first look
     bool may_draw;          // sequence values, without a call of nextval()
     bool wrote;             // WAL, before the first look
     int64 records;          // of WAL that this process had written by then
@@ -157,10 +158,10 @@ void before_commit() {
     ending.wrote = XactLastRecEnd != InvalidXLogRecPtr;
     ending.records = pgWalUsage.wal_records;
     bool has_xid = TransactionIdIsValid(GetTopTransactionIdIfAny());
-    if ((!has_xid && !ending.lease_wanted) || ending.prepared_finished || !fence_applies())
+    if ((!has_xid && !commit_needs_lease()) || ending.prepared_finished || !fence_applies())
         return;
     fence_check("commit");
-    ending.lease_wanted = true;
+    ending.lease_wanted = ending.lease_wanted || has_xid;
     if (has_xid && ending.wrote)
         begin_ending();
 }
@@ -228,7 +229,9 @@ void fence_this_transaction() {
     ending.lease_wanted = true;
 }
 
-[[gnu::hot]] bool commit_needs_lease() { return ending.lease_wanted; }
+[[gnu::hot]] void fence_this_read() { ending.has_read = true; }
+
+[[gnu::hot]] bool commit_needs_lease() { return ending.lease_wanted || ending.has_read; }
 
 [[gnu::hot]] void expect_sequence_values() { ending.may_draw = true; }
 

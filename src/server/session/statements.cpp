@@ -140,7 +140,7 @@ bool reads_tables(const PlannedStmt *planned) {
         }
     }
     note_use_of_tables();
-    fence_this_transaction();
+    fence_this_read();
 }
 
 void before_read(const Node *statement) {
