@@ -71,14 +71,18 @@ $ledger->verify($old);
 
 # -- a smart stop of the primary waits for a session that does not leave, and another server takes over meanwhile
 my $session = session($old);
-like($session->ask('SELECT count(*) > 0 FROM ledger'), qr/^t$/, 'a session is open');
+like($session->ask('SET pg_ha.fence_reads = off; SELECT count(*) > 0 FROM ledger'), qr/^t$/, 'a session is open');
+my $holder = session($old);
+$holder->ask('SELECT pg_advisory_lock(1)');
 $ledger->start;
 $ledger->wait(100, 'before the smart stop');
 my $log = $cluster->log_size($old);
 $cluster->request_stop($old, 'smart');
 my $new = $cluster->wait_primary(others($old));
 $ledger->wait(100, "on $new, while the session on $old lives", $new);
-like($session->ask('SELECT count(*) > 0 FROM ledger'), qr/^t$/, 'the session can read');
+like($holder->ask('SELECT 1'), qr/FATAL:  57P01/, 'the holder of a lock gets no answer');
+$holder->leave;
+like($session->ask('SELECT count(*) > 0 FROM ledger'), qr/^t$/, 'the session with fence_reads = off can read');
 like($session->ask('INSERT INTO ledger VALUES (-2, 0)'), qr/ERROR:  25006.*HINT:  Connect to $new/s, 'and is told where to write');
 ok(PgHaCluster::is_running($cluster->postmaster($old)), 'the server waits for it');
 $ledger->stop;    # it may have kept its connection

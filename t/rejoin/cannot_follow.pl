@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # An old primary that cannot become a standby in place.  With restart_after_crash = off it ends, and its next start is a standby,
-# rewound first where it has to be.  With limits that would stop its recovery it stays fenced, and readable, until it is restarted;
+# rewound first where it has to be.  With limits that would stop its recovery it stays fenced until it is restarted;
 # every member says so while there is time.  higher_limits.pl has the same with restart_after_crash = on.
 use strict;
 use warnings;
@@ -98,7 +98,7 @@ my $new = lose_term($old);
 $cluster->wait_log($old, qr{is fenced, but does not become a standby: it cannot follow $new: $why}, 'it refuses to become a standby', $log);
 my $pid = $cluster->postmaster($old);
 ok(PgHaCluster::is_running($pid), 'its server goes on');
-is(($cluster->try_sql($old, 'SELECT count(*) > 0 FROM ledger'))[1], 't', 'and can be read');
+is(($cluster->try_sql($old, 'SET pg_ha.fence_reads = off; SELECT count(*) > 0 FROM ledger'))[1], 't', 'and its rows can be rescued');
 my ($status, undef, $error) = $cluster->try_sql($old, 'INSERT INTO ledger VALUES (-1, 0)');
 isnt($status, 0, 'but writes nothing');
 like($error, qr{25006}, 'because it is fenced');
