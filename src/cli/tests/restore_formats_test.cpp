@@ -64,7 +64,8 @@ TEST(RestoreFormats, ReleasesSince1_3AndThisOneReadEachOthersRestoresAndUpgrades
     samples::for_each_upgrade_record_of_1_3(comparison_with("1.3"));
     samples::for_each_procedure_record_of_1_4(comparison_with("1.4"));
     samples::for_each_procedure_record_of_1_5(comparison_with("1.5"));
-    samples::for_each_procedure_record_of_1_6(comparison_with("1.6"));
+    samples::for_each_restore_record_of_1_6(comparison_with("1.6"));
+    samples::for_each_upgrade_record_of_1_6(comparison_with("1.6"));
 }
 
 TEST(RestoreFormats, AnOptionalKeyIsReadInBothDirections) {

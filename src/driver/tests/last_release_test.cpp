@@ -8,6 +8,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "os/files.hpp"
+#include "samples_1_6.hpp"
 #include "wire.pb.h"
 
 #include <google/protobuf/io/coded_stream.h>
@@ -164,6 +165,24 @@ MemberReport sender_of_heartbeat(const std::string &path) {
     return std::get<Heartbeat>(decode_message(content_of(path)).value().body).self;
 }
 
+TEST_F(LastRelease, EachMessageOf1_6IsWrittenAndReadAsByThatRelease) {
+    std::ifstream frames(release_1_6 + "/frames");
+    std::set<std::size_t> kinds;
+    outside_board().tell(samples::outside_of_1_6());
+    for (const Message &sample : samples::messages_of_1_6()) {
+        std::string line;
+        frames >> line;
+        const std::string theirs = from_hex(line);
+        EXPECT_EQ(encode(sample), theirs) << line;
+        const std::optional<Message> read = decode_message(theirs);
+        EXPECT_EQ(read ? encode(*read) : "unreadable", theirs) << line;
+        kinds.insert(sample.body.index());
+    }
+    outside_board().tell({});
+    EXPECT_EQ(kinds.size(), 12U);
+    EXPECT_EQ(outside_board().said_by(NodeId{1}), samples::outside_of_1_6());
+}
+
 TEST_F(LastRelease, TheDefectsOf1_6KeepTheirBits) {
     unsigned bit = 26;
     for (const Defect defect : {Defect::certificate_expired, Defect::wraparound_near, Defect::schema_fails,
@@ -257,8 +276,8 @@ TEST_F(LastRelease, TheJournalOf1_1IsRead) {
 }
 
 // As for 1.1, the files are those of a real server that was rewound after a failover.
-TEST_F(LastRelease, StateEchoAndJournalOf1_2And1_3AreReadCompletely) {
-    for (const std::string &release : {release_1_2, release_1_3}) {
+TEST_F(LastRelease, StateEchoAndJournalOf1_2And1_3And1_6AreReadCompletely) {
+    for (const std::string &release : {release_1_2, release_1_3, release_1_6 + "/server"}) {
         SCOPED_TRACE(release);
         const StateView view = read_state(release, release + "/pg_ha.echo");
         ASSERT_EQ(StateCondition::valid, view.condition);

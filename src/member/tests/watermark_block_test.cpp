@@ -35,6 +35,15 @@ TEST(Watermark, TheWatermarkOf1_3IsRead) {
     EXPECT_EQ(2U, block.acknowledged_timeline);
 }
 
+TEST(Watermark, TheWatermarkOf1_6IsRead) {
+    const std::string theirs = os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/1.6/server/pg_ha.watermark");
+    WatermarkBlock block;
+    ASSERT_EQ(WatermarkCondition::intact, parse_watermark(theirs, block));
+    EXPECT_EQ(0xd52960U, block.acknowledged_lsn);
+    EXPECT_EQ(1U, block.acknowledged_timeline);
+    EXPECT_EQ(2U, block.reported_timeline);
+}
+
 // A damaged watermark counts as none, and a later format stops the server.
 TEST(Watermark, ALaterWatermarkIsToldFromADamagedOne) {
     const std::string theirs = watermark_of_1_2();

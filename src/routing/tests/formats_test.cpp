@@ -122,7 +122,7 @@ void for_each_record_since_1_3(auto visit) {
 TEST(ReleasesSince1_3, TheirRecordsAreReadWhole) {
     for_each_record_since_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
         Type read;
-        if constexpr (requires { Type::kind; })
+        if constexpr (samples::IsMessage<Type>)
             ASSERT_TRUE(decode_message(theirs, read));
         else
             ASSERT_TRUE(decode_fields(theirs, read));
@@ -137,6 +137,10 @@ TEST(ReleasesSince1_3, OurRecordsBeginWithTheirBytes) {
             EXPECT_EQ(samples::bytes_with_kind(sample).substr(0, theirs.size()), theirs);
         }
     });
+}
+
+TEST(Release1_6, EachOfItsCapabilitiesIsAnnounced) {
+    EXPECT_EQ(own_capabilities & samples::capabilities_of_1_6, samples::capabilities_of_1_6);
 }
 
 // Equal bytes do not show that each value has reached its own field.

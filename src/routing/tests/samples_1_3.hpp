@@ -76,10 +76,14 @@ void for_each_record_of_1_3(auto visit) {
     visit("ReservationRecord", ReservationRecord{ReservationRecord::format, 5, 10, 0x0102, 0x0304, 2, 3, true});
 }
 
+// The kind of a CommitMark is one of its fields.
+template <class Type>
+concept IsMessage = std::same_as<decltype(Type::kind), const char>;
+
 // A message begins with its kind.
 template <class Type> std::string bytes_with_kind(const Type &record) {
     std::string bytes;
-    if constexpr (requires { Type::kind; })
+    if constexpr (IsMessage<Type>)
         encode(bytes, Type::kind);
     encode_fields(bytes, record);
     return bytes;

@@ -1,21 +1,154 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The values that release 1.6 has encoded in test/releases/1.6/router_records: each record that it extended. The values
-// must stay as they are.
+// The values that release 1.6 has encoded in test/releases/1.6/router_records: each record that it has, with each of
+// its fields. The values must stay as they are.
 #pragma once
 
+#include "routing/commit_mark.hpp"
 #include "samples_1_4.hpp"
 
 namespace pg_ha::routing::samples {
 
 inline constexpr PoolFigures paused_figures = {0xabcd, 20, 7, 3, 2, 1, 4, 1500, 99, 250000, 6, true};
+inline constexpr Capabilities capabilities_of_1_6 = 0x7d3;
 
-// Calls visit(name, record).
-void for_each_record_of_1_6(auto visit) {
+// Each of these calls visit(name, record).
+void for_each_login_record_of_1_6(auto visit) {
+    const std::string values = list_of(NamedValue{"work_mem", "8192"}, NamedValue{"role", "app"});
+    const std::string defaults = list_of(DefaultValue{"search_path", "shop", DefaultValue::Source::role_in_database});
+    const std::string roles = list_of(SettingRole{"work_mem", 16385});
+    visit("Request.session",
+          Request{Purpose::session, connection, 0xabcd00001234, true, false, true, Splitting::standby, "192.0.2.7",
+                  50000, true, "certificate", false, "facts", true});
+    visit("Request.resumed", Request{.resumes = true, .splitting = Splitting::primary, .reports_seen = true});
+    visit("Request.status", Request{Purpose::status});
+    visit("Request.cancel", Request{Purpose::cancel, {}, 0xabcd00001234});
+    visit("ClientFacts", ClientFacts{cancel_tail, 0x304, "TLSv1.3", "TLS_AES_256_GCM_SHA384", 256});
+    visit("Hello", Hello{"request", "proof", capabilities_of_1_6, "answer key"});
+    visit("Welcome", Welcome{"8e14a159776e1c847a33c301bd803524", "proof", capabilities_of_1_6});
+    visit("ScramSecret", ScramSecret{"c3RvcmVk:c2VydmVy"});
+    visit("Settings", Settings{5, 10, 16384, values, true, defaults, roles, 0x2122232425262728});
+    const Position search_from = {2, 0x3000000, 0x4000060, 0};
+    visit("Resume",
+          Resume{"settings", position, true, connection, 9, search_from, true, "ticket", ReplayObstacle::setval});
+}
+
+void for_each_status_of_1_6(auto visit) {
+    const std::string tags = list_of(NamedValue{"disk", "fast"});
+    const std::string members =
+        list_of(ListedMember{"db1", "db1.example.com", 5432, true, 0}, ListedMember{"db2", "fd00::2", 5433, false, -1});
+    const TlsRules tls = {0x303, 0x304, "HIGH", "TLS_AES_256_GCM_SHA384"};
+    visit("Status.primary", Status{.name = "db1",
+                                   .term = 4,
+                                   .takes_writes = true,
+                                   .timeline = 3,
+                                   .flushed_lsn = 0x60001a0,
+                                   .zone = "east",
+                                   .tags = tags,
+                                   .members = members,
+                                   .tls = tls,
+                                   .retry_delay_ms = 30,
+                                   .newest_commit = 0x60001b0,
+                                   .outage_seconds = 120,
+                                   .is_full = true,
+                                   .at_limit = 16384});
+    visit("Status.standby", Status{.name = "db2", .takes_reads = true});
+}
+
+void for_each_mobility_of_1_6(auto visit) {
     visit("Mobility.ends_with_transaction", Mobility{.idle_timeout_ms = 8000, .ends_with_transaction = true});
     visit("Mobility.hidden_pin", Mobility{.pin = Pin::listen, .hidden_pin = Pin::unlogged_tables});
+    visit("Mobility.backend", Mobility{Pin::transaction_locks, false, 8000, 9000, 0x1122334455667788, true});
+    visit("Mobility.replay", Mobility{.may_replay = true});
+    visit("Mobility.locks", Mobility{.holds_transaction_locks = true});
+    visit("Mobility.plans", Mobility{.reuses_plans = true});
+}
+
+void for_each_session_record_of_1_6(auto visit) {
+    const std::string columns = list_of(Column{"v", 1043, 14, 100});
+    visit("Started", Started{position});
+    visit("Reached", Reached{position});
+    visit("Seen", Seen{position, false});
+    visit("MayDecline", MayDecline{});
+    visit("Declined", Declined{});
+    visit("Cancelled", Cancelled{});
+    visit("ReadTransaction", ReadTransaction{false, true, 851000000000000});
+    visit("Contract", Contract{6, false, {"\0\0\0\x17", 4}, true, columns});
+    visit("Prepared", Prepared{"p", "PREPARE p AS SELECT 1", "contract"});
+    visit("Deallocated", Deallocated{"p"});
+    visit("CustomSetting", CustomSetting{"app.tenant"});
+    visit("SequenceValue", SequenceValue{16400, true, -5, 16401});
+    visit("SequencesDiscarded", SequencesDiscarded{});
+    visit("ExternalEffects", ExternalEffects{});
+    visit("Unavailable", Unavailable{false, true, "ticket"});
+    visit("Outcome.committed", Outcome{Verdict::committed, false, 9, answer, true, false});
+    visit("Outcome.not_committed", Outcome{Verdict::not_committed, true, 0, {}, false, true});
+    visit("Outcome.unknown", Outcome{Verdict::unknown, false, 0, {}});
+    visit("NoReplay.skip_locked", NoReplay{ReplayObstacle::skip_locked});
+    visit("NoReplay.wait_for_lsn", NoReplay{ReplayObstacle::wait_for_lsn});
+    visit("SealedKeys", SealedKeys{"salt", "encrypted"});
+    visit("LookupResult", LookupResult{0x3132333435363738, true});
+}
+
+void for_each_pool_record_of_1_6(auto visit) {
+    const AttachedStatement statement = {
+        AttachedStatement::Action::take, "s", 7, "text", true, "contract", "digest", 41};
+    const std::string statements = list_of(statement);
+    const std::string custom = list_of(CustomSetting{"app.tenant"});
+    const std::string sequences = list_of(SequenceValue{16400, true, -5, 16401});
+    const std::string keys = list_of(SealedKeys{"salt", "encrypted"});
+    const std::uint64_t client = 0x4000000100000002;
     visit("PoolFigures", paused_figures);
     visit("PoolReport", PoolReport{connection, paused_figures});
+    visit("Untracked", Untracked{connection});
+    visit("PooledClient",
+          PooledClient{client, cancel_tail, "192.0.2.7", 50000, true, "app", false, true, "values", 12});
+    visit("CheckLogin", CheckLogin{});
+    visit("Admitted",
+          Admitted{0x0102030405060708, true, 0x2f00aa55, 4711, 97, true, false, 16384, 5, Relogin::refused});
+    visit("WaitsForSessionLock", WaitsForSessionLock{});
+    visit("StatementsForgotten", StatementsForgotten{client});
+    visit("AttachedStatement", statement);
+    visit("Attach", Attach{"client",
+                           "resume",
+                           "settings",
+                           true,
+                           custom,
+                           false,
+                           statements,
+                           true,
+                           sequences,
+                           Pin::prepared_statements,
+                           12,
+                           client,
+                           851000000000000,
+                           {3, keys}});
+}
+
+void for_each_stored_record_of_1_6(auto visit) {
+    const std::string locks = list_of(HeldLock{1, 2, 3, true, 4});
+    const std::string channels = list_of(ListenedChannel{"jobs"});
+    const std::string tables = list_of(TableLock{16400, 0x102});
+    const std::string settings = list_of(TransactionSetting{"work_mem", "8192", false, true, false, 16385},
+                                         TransactionSetting{"app.tenant", "", true, false, false, 10});
+    visit("CarriedTransaction",
+          CarriedTransaction{locks, tables, 0x100, settings, 851000000000000, 3, false, true, false});
+    visit("CarriedTransaction.read_only", CarriedTransaction{.is_read_only = true});
+    visit("Ticket", Ticket{"nonce", locks, channels, "transaction"});
+    visit("ReservationRecord", ReservationRecord{ReservationRecord::format, 5, 10, 0x0102, 0x0304, 2, 3, true, tables});
+    using Kind = CommitMark::Kind;
+    visit("CommitMark.commit", CommitMark{CommitMark::format, connection, 9, Kind::commit, 0x1000002f1, answer});
+    visit("CommitMark.two_phase", CommitMark{CommitMark::format, connection, 10, Kind::two_phase});
+    visit("CommitMark.external_effects", CommitMark{CommitMark::format, connection, 11, Kind::external_effects});
+}
+
+void for_each_record_of_1_6(auto visit) {
+    for_each_login_record_of_1_6(visit);
+    for_each_status_of_1_6(visit);
+    for_each_mobility_of_1_6(visit);
+    for_each_session_record_of_1_6(visit);
+    for_each_pool_record_of_1_6(visit);
+    for_each_stored_record_of_1_6(visit);
 }
 
 } // namespace pg_ha::routing::samples
