@@ -35,6 +35,9 @@ enum RejoinExit { rejoin_exit_done = 0,
 inline constexpr const char *rejoin_application_name = "pg_ha_rejoin";
 // In pg_rewind's session, since release 1.2: RejoinJournal::own_segments.
 inline constexpr const char *own_segments_setting = "pg_ha.rewind_own_segments";
+
+// Shows whether the server has the defect data_damaged. Unlike a function, it needs no extension and no privilege.
+inline constexpr const char *damage_setting = "pg_ha.data_damaged";
 inline constexpr const char *rejoin_progress_format = "SELECT 1 /* rejoin of member %llx, clone %u: %u %% of %u MB */";
 
 // RejoinJournal::clone of pg_hactl reinit.

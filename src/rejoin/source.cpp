@@ -117,16 +117,22 @@ void check_source(const RejoinJournal &journal) {
 }
 
 void check_source_intact(const RejoinJournal &journal, const std::string &name, const std::string &conninfo) {
-    try {
-        Session source = connect_to(conninfo + " dbname=postgres connect_timeout=5");
-        if (!is_marked_as_damaged(source, name))
-            return;
-    } catch (const Failure &failure) { // a re-clone needs only the right to replicate
-        return os::say("could not check again whether " + name + " has damaged data: " + failure.what());
+    std::string refusal;
+    // A re-clone needs only the right to replicate, but release 1.6 answers only in SQL.
+    for (const Session::Kind kind : {Session::Kind::replication, Session::Kind::sql}) {
+        try {
+            Session source = connect_to(conninfo + " dbname=postgres connect_timeout=5", kind);
+            if (!is_marked_as_damaged(source))
+                return;
+            refusal = name + " has damaged data";
+            break;
+        } catch (const Failure &failure) {
+            refusal = "could not check whether " + name + " has damaged data (" + failure.what() + ")";
+        }
     }
     if (journal.rewinds == 0)
-        throw std::runtime_error(name + " has damaged data, and this server may have the only intact copy");
-    os::say(name + " has damaged data: pages that were intact only in the half-rewound files are lost");
+        throw std::runtime_error(refusal + ", and this server may have the only intact copy");
+    os::say(refusal + ": pages that were intact only in the half-rewound files are lost");
 }
 
 bool source_can_omit_wal(const RejoinJournal &journal) {

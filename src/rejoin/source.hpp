@@ -28,8 +28,8 @@ struct CannotRewind : std::runtime_error {
 // Primary of the journal's timeline and system, with a checkpoint on that timeline (pg_rewind compares
 // checkpoints), with the rights that pg_rewind needs and parameters that this server can follow.
 void check_source(const RejoinJournal &journal);
-// Refuses a source with the defect data_damaged, which it may have got since the request. Once pg_rewind has written, no
-// server can open the old files, so this only logs the risk.
+// Refuses a source with the defect data_damaged, which it may have got since the request, or one that does not say.
+// Once pg_rewind has written, no server can open the old files, so this only logs the risk.
 void check_source_intact(const RejoinJournal &journal, const std::string &name, const std::string &conninfo);
 bool source_can_omit_wal(const RejoinJournal &journal); // from what pg_rewind copies
 // The text of the history file of the source's timeline.

@@ -158,6 +158,14 @@ void mark_as_damaged(Cluster &cluster, const ComparedMember &member, const Relat
     }
 }
 
+bool may_be_marked(Connection &member) {
+    try {
+        return is_marked_as_damaged(member.session);
+    } catch (const Failure &) {
+        return true;
+    }
+}
+
 // A member that equals the primary would serve its clients no worse. A primary that differs is no measure.
 void clear_marks_of_equal(Cluster &cluster, std::list<ComparedMember> &members) {
     if (!members.front().is_intact())
@@ -166,12 +174,12 @@ void clear_marks_of_equal(Cluster &cluster, std::list<ComparedMember> &members) 
     const std::uint64_t compared = std::ranges::count(members, "", &ComparedMember::problem);
     const std::string all = "SELECT count(*) FROM " + primary.schema + "ha_members WHERE kind = 'data'";
     const bool has_compared_all = compared >= number(primary.session.value(all));
-    if (!has_compared_all && is_marked_as_damaged(primary.session, primary.name)) {
-        std::cerr << "NOTICE:  " << primary.name
-                  << " stays marked as damaged, because a standby that was not compared may have pages that it lacks\n";
+    if (!has_compared_all && may_be_marked(primary)) {
+        std::cerr << "NOTICE:  no mark is cleared, because " << primary.name
+                  << " may lack pages of a standby that was not compared\n";
         return;
     }
-    for (const ComparedMember &member : members) {
+    for (ComparedMember &member : members) {
         const std::string &name = member.address.name;
         if (!member.is_intact() || (name == primary.name && !has_compared_all))
             continue;
@@ -181,8 +189,8 @@ void clear_marks_of_equal(Cluster &cluster, std::list<ComparedMember> &members) 
             if (cluster.call(connection, "clear_damage").is_true(0, "result"))
                 std::cerr << "NOTICE:  " << name << " is no longer marked as damaged\n";
         } catch (const Failure &failure) {
-            if (is_marked_as_damaged(primary.session, name))
-                std::cerr << "WARNING:  " << name << " is still marked as damaged: " << failure.what()
+            if (may_be_marked(*member.connection))
+                std::cerr << "WARNING:  " << name << " may still be marked as damaged: " << failure.what()
                           << "\nHINT:  Call ha_clear_damage() there.\n";
         }
     }

@@ -375,7 +375,7 @@ int run_reinit(const ReinitOptions &options) {
     if (has_lost_settings(*member))
         return join_again(*member, primary, options);
 
-    if (!resumes && is_marked_as_damaged(primary.session, primary.name))
+    if (!resumes && is_marked_as_damaged(primary.session))
         throw Failure(primary.name + " has damaged data, and " + member->name() + " may have the only intact copy",
                       "Nothing has been changed. Run \"pg_hactl verify\", and follow its hint. To give up that copy, "
                       "call ha_clear_damage() on " +

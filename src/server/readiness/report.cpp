@@ -2,12 +2,14 @@
 #include "report.hpp"
 
 #include "core/short_text.hpp"
+#include "driver/rejoin_journal.hpp"
 #include "net/addresses.hpp"
 
 #include "config/server.hpp"
 #include "probes/client_profile.hpp"
 #include "probes/ignored_checks.hpp"
 #include "readiness.hpp"
+#include "shared/damage.hpp"
 
 extern "C" {
 #include "utils/guc.h"
@@ -41,9 +43,18 @@ bool check_ignored_checks(char **value, void **, GucSource) {
     return !failure.failed;
 }
 
+const char *show_damage() {
+    bool is_damaged = shared != nullptr && reported_damage() != nullptr;
+    (void)run_cpp([&is_damaged] { is_damaged = is_damaged && !is_ignored("data_damaged"); });
+    return is_damaged ? "on" : "off";
+}
+
 } // namespace
 
 void define_setting() {
+    static bool unused;
+    DefineCustomBoolVariable(damage_setting, "Shows whether this server has damaged data.", nullptr, &unused, false,
+                             PGC_INTERNAL, GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE, nullptr, nullptr, show_damage);
     DefineCustomStringVariable("pg_ha.ignored_checks", "Lists defects and differences that are not reported.", nullptr,
                                &guc_ignored_checks, "", PGC_SIGHUP, GUC_LIST_INPUT, check_ignored_checks, nullptr,
                                nullptr);
