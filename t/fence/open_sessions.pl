@@ -65,7 +65,8 @@ subtest 'a lease that returns within the fence wait ends no session' => sub {
     $holders[0]->cancel;
     regain_majority();
     is($_->answer, 'ready I', 'a holder gets its answer') for @holders;
-    is($report->answer . '; ' . $report->query('COMMIT'), '7; SELECT 1; ready T; COMMIT; ready I', 'a report continues');
+    is($report->answer . '; ' . $report->query('COMMIT'), '7; SELECT 1; ready T; COMMIT; ready I',
+        'a report continues');
     is($idle->value(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'}), 3, 'all locks are still held');
     $cluster->end;
 };
