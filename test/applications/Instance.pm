@@ -38,6 +38,9 @@ sub new {
 sub pool_options { return (); }
 sub can_hold { return 1; }
 
+# How long after a fault the application may still exit for it. No new work must meet that exit by chance.
+sub aftermath_seconds { return 0; }
+
 sub name { return $_[0]{name}; }
 sub uri { my ($self) = @_; return "postgresql://$self->{name}\@127.0.0.1:$self->{port}/$self->{name}"; }
 sub source { return PgHaCluster::tree("test/applications/programs/$_[1]"); }
@@ -115,6 +118,7 @@ sub submit_through {
             die "$1\n" if $line =~ /^failed (.*)/;
             print $line;
         }
+        close $requests;
         waitpid $pid, 0;
         print 'exited ', $? >> 8, "\n";
         ($pid, $answers, $requests) = ();

@@ -118,12 +118,19 @@ sub await_work {
     return $self->await_all($seconds, $self->primary, sub { $_[0]->has_done_since($_[1], $before{ $_[0]->name }) });
 }
 
-# Waits until the users have paused, and their last work is done.
+# Waits until the users have paused, and their last work is done. That work may be lost, so the wait ends once a path
+# has no backlog that it still reduces.
 sub await_rest {
     my ($self) = @_;
     my $primary = $self->primary;
     $self->await_all($recovery_seconds, $primary, sub { $_[0]->has_paused });
-    return $self->await_all($settle_seconds, $primary, sub { $_[0]->has_done_since($_[1], -1) });
+    my @busy;
+    do {
+        my %before = map { ($_->name => scalar $_->done($primary)) } $self->instances;
+        @busy = grep { $_->done($primary) > $before{ $_->name } }
+            $self->await_all($settle_seconds, $primary, sub { $_[0]->has_done_since($_[1], -1) });
+    } while (@busy);
+    return;
 }
 
 sub pause_users {
@@ -141,6 +148,7 @@ sub strike_held_work {
         for $self->await_all($recovery_seconds, $self->primary, sub { $_[0]->is_holding($_[1]) });
     $self->$fault;
     $_->release for $self->instances;
+    sleep $self->class->aftermath_seconds;
     $self->await_rest;
     $_->resume for $self->instances;
     return;

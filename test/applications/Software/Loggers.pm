@@ -15,7 +15,7 @@ package Software::logger {
     sub start {
         my ($self) = @_;
         $self->supervise($self->program);
-        return $self->submit_every(1, sub { $self->send_messages(@_) });
+        return $self->submit_every(2, sub { $self->send_messages(@_) });
     }
 
     sub send_messages {

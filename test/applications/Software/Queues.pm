@@ -28,6 +28,9 @@ package Software::minion {
 package Software::delayed_job {
     use parent -norequire, 'Software::queue';
     sub program { return ('ruby', $_[0]->source('delayed_job.rb')); }
+
+    # A worker whose connection was closed exits after ten failed polls, which take 5 s.
+    sub aftermath_seconds { return 12; }
 }
 
 package Software::messenger {

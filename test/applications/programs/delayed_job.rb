@@ -7,7 +7,7 @@ require "erb"
 
 $stdout.sync = true
 ActiveRecord::Base.establish_connection(url: ENV.fetch("DATABASE_URL"), pool: 10)
-Delayed::Worker.sleep_delay = 1
+Delayed::Worker.sleep_delay = 0.5
 
 class Order < ActiveRecord::Base; end
 
