@@ -10,6 +10,7 @@
 #include "os/user_text.hpp"
 
 #include <boost/algorithm/string/case_conv.hpp>
+#include <boost/algorithm/string/predicate.hpp>
 #include <boost/asio/ip/address.hpp>
 #include <boost/program_options.hpp>
 
@@ -136,7 +137,7 @@ void read_tls_options(const GivenOptions &given, Options &options) {
                                                   {"require", SslMode::require},
                                                   {"verify-ca", SslMode::verify_ca},
                                                   {"verify-full", SslMode::verify_full}};
-    const auto mode = modes.find(text_of(given, "sslmode"));
+    const auto mode = modes.find(boost::to_lower_copy(text_of(given, "sslmode")));
     if (mode == modes.end())
         throw UsageError("invalid value for " + given.name_in_message("sslmode"),
                          "Give disable, prefer, require, verify-ca or verify-full.");
@@ -179,7 +180,7 @@ void read_balancing_options(const GivenOptions &given, Options &options) {
         reject_value(given, "zone", options.reads.zone, "Give one pg_ha.zone: 1 to 63 of a-z, 0-9, _ and -.");
     options.reads.lag_bytes_max = std::int64_t{number_of(given, "max-lag", 1 << 30)} << 20;
     options.read_your_writes = given.count("read-your-writes") > 0;
-    const std::string consistency = text_of(given, "split-consistency");
+    const std::string consistency = boost::to_lower_copy(text_of(given, "split-consistency"));
     if (consistency != "cluster" && consistency != "router")
         throw UsageError("invalid value for " + given.name_in_message("split-consistency"), "Give cluster or router.");
     options.split_asks_primary = consistency == "cluster";
@@ -206,7 +207,7 @@ void read_pool_entry(const GivenOptions &given, std::string_view entry, PoolLimi
         const bool is_pattern = text.size() > 1 && text.find('*') != std::string::npos;
         return !text.empty() && text.find('=') == std::string::npos && !has_quote(text) && !is_pattern;
     };
-    if (!is_name(name.database) || !is_name(name.role) || !(is_size || value == "session"))
+    if (!is_name(name.database) || !is_name(name.role) || !(is_size || boost::iequals(value, "session")))
         reject_value(given, "pool", entry,
                      "Write DATABASE/ROLE=SIZE or DATABASE/ROLE=session, such as shop/*=50, crm/app=5.");
     if (!limits.sizes.emplace(name, size).second)
@@ -215,7 +216,7 @@ void read_pool_entry(const GivenOptions &given, std::string_view entry, PoolLimi
 
 void read_pool_options(const GivenOptions &given, Options &options) {
     PoolLimits &limits = options.pools;
-    const std::string mode = text_of(given, "pool-mode");
+    const std::string mode = boost::to_lower_copy(text_of(given, "pool-mode"));
     if (mode != "session" && mode != "transaction")
         throw UsageError("invalid value for " + given.name_in_message("pool-mode"), "Give session or transaction.");
     limits.pools_by_default = mode == "transaction";

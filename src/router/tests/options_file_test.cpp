@@ -42,6 +42,15 @@ TEST(OptionsFile, ALineCanHaveSeveralPools) {
     EXPECT_EQ(limits.size_for({"crm", "app"}), 6U);
 }
 
+TEST(OptionsFile, AKeywordHasAnyCase) {
+    const Options options = options_of_file("sslmode = Require\nsplit-consistency = ROUTER\npool = a/b=Session");
+    EXPECT_EQ(options.ssl_mode, SslMode::require);
+    EXPECT_FALSE(options.split_asks_primary);
+    EXPECT_EQ(options.pools.size_for({"a", "b"}), 0U);
+    std::string text;
+    EXPECT_TRUE(parse_options({"--hosts", "db1", "--pool-mode", "TRANSACTION"}, text).value().pools.pools_by_default);
+}
+
 TEST(OptionsFile, AnAmbiguousLineIsRefused) {
     for (const char *lines : {"tag = rack='b'",
                               "tag = rack b",
