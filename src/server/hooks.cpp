@@ -11,7 +11,6 @@
 
 #include "backup/backup.hpp"
 #include "config/config.hpp"
-#include "manager/waiting_commits.hpp"
 #include "probes/catalog_scan.hpp"
 #include "probes/probe_log.hpp"
 #include "readiness/login_answer.hpp"
@@ -30,6 +29,7 @@
 #include "session/admission.hpp"
 #include "session/cancelled_wait.hpp"
 #include "session/fence.hpp"
+#include "session/fenced_session.hpp"
 #include "session/join.hpp"
 #include "session/reservation_gates.hpp"
 #include "session/reservations.hpp"
@@ -133,6 +133,7 @@ void on_log_message(ErrorData *message) {
         return;
     }
     mask_invitation_in_message(message); // before other libraries see it
+    explain_end_of_session(message);
     // The startup process logs the state of the control file before it reads any WAL. No other hook runs that early:
     // after a clean shutdown it waits for WAL, and can be promoted, before redo starts. A message below LOG may come
     // before PostgreSQL has installed its signal handlers.
@@ -158,7 +159,6 @@ void on_authentication(Port *port, int status) {
     after_routed_authentication(port, status); // before admission, so that a router can repeat a refused login
     limit_held_clients(port, status);
     admission_at_login(port, status);
-    waiting_commits_at_login(status);
     sync_rule_at_login(port, status);
     config::after_authentication(port, status);
     replace_quit_handler();

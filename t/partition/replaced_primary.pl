@@ -100,6 +100,7 @@ my @open = sort keys %idle;
 note(sprintf 'the idle sessions have ended %.2f s after the lease', time - $fenced_at);
 is(join(', ', @open), '', 'no idle session stays connected');
 is($idle{$_}->answer, 'FATAL 57P01; closed', "$_ is disconnected") for grep { $idle{$_}->has_input(0) } sort keys %idle;
+like($idle{'a direct session with LISTEN'}->error('M'), qr/the lease of this primary has ended/, 'the error says why');
 like($_->{session}->answer, qr/\A(?:\d+; )?(?:FATAL 57P01; )?closed\z/, $_->{what}) for @pinging;
 like($reader->answer, qr/\A(?:FATAL 57P01; closed|ERROR 25006; ready I)\z/, 'a read gets no rows');
 

@@ -82,17 +82,13 @@ void after_end_of_lease(SIGNAL_ARGS) {
 
 } // namespace
 
-void waiting_commits_at_login(int status) {
-    if (status == STATUS_OK && !am_walsender)
-        pqsignal(SIGUSR2, after_end_of_lease);
-}
-
 // Before libraries of the session, such as PostGIS, put handlers of their own in front.
 void cancelled_wait_at_login(int status) {
     if (status != STATUS_OK || am_walsender)
         return;
     pqsignal(SIGINT, cancel);
     pqsignal(SIGTERM, terminate);
+    pqsignal(SIGUSR2, after_end_of_lease);
 }
 
 void guard_wait() {

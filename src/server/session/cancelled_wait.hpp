@@ -7,7 +7,6 @@ namespace pg_ha {
 
 // For hooks.cpp.
 void cancelled_wait_at_login(int status);
-void waiting_commits_at_login(int status);
 
 void guard_wait(); // this transaction will wait for the standbys, if it gets that far
 bool client_was_let_go();

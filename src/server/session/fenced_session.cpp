@@ -42,6 +42,7 @@ bool is_logging_in = false;
 volatile sig_atomic_t is_application = 0;
 volatile sig_atomic_t has_locked_or_listened = 0;
 volatile sig_atomic_t request_is_spared = 0;
+volatile sig_atomic_t was_ended = 0;
 
 const PQcommMethods *unfenced_methods = nullptr;
 PQcommMethods fenced_methods;
@@ -54,13 +55,17 @@ bool is_holder() {
            (session_is_routed() && own_session_slot()->pin != routing::Pin::none);
 }
 
-[[noreturn]] void terminate_without_lease() {
+// Sets the texts of the error that is being reported.
+int describe_end() {
     auto *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     if (!read_snapshot_head(seen))
         seen->valid = false;
-    ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", why_fenced(seen)),
-                    detail_role(seen), hint_primary(seen)));
+    errmsg("terminating connection: %s", why_fenced(seen));
+    detail_role(seen);
+    return hint_primary(seen);
 }
+
+[[noreturn]] void terminate_without_lease() { ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), describe_end())); }
 
 // The request may have committed, so a cancel request must not turn its answer into an error.
 void hold_answer() {
@@ -88,6 +93,11 @@ void hold_answer() {
 
 } // namespace
 
+void explain_end_of_session(const ErrorData *message) {
+    if (was_ended && message->elevel == FATAL && message->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN)
+        describe_end();
+}
+
 void watch_session() {
     is_logging_in = true;
     is_application = !is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR); // a superuser is a member of every role
@@ -113,6 +123,7 @@ bool must_end_without_lease() {
 // The mark in the slot lets a router move the session even if the lease returns before the backend has told it.
 void end_fenced_session() {
     pg_atomic_write_u32(&own_session_slot()->leaving_pid, MyProcPid);
+    was_ended = 1;
     ProcDiePending = true;
     InterruptPending = true;
     SetLatch(MyLatch);

@@ -3,7 +3,14 @@
 // Decides which sessions a fenced primary ends.
 #pragma once
 
+extern "C" {
+#include "postgres.h"
+}
+
 namespace pg_ha {
+
+// For hooks.cpp. PostgreSQL would attribute the end of the session to an administrator.
+void explain_end_of_session(const ErrorData *message);
 
 // Runs in the last transaction of the login.
 void watch_session();
