@@ -88,6 +88,10 @@ void before_utility(const Node *statement) {
     case T_DeclareCursorStmt:
         wait_for_drain();
         break;
+    case T_VariableSetStmt:
+        if (as<VariableSetStmt>(statement)->kind != VAR_SET_MULTI) // SET TRANSACTION
+            note_possible_assignment();
+        break;
     case T_TransactionStmt:
         restore_start_time();
         if (const TransactionStmtKind kind = as<TransactionStmt>(statement)->kind;

@@ -123,6 +123,8 @@ void before_builtin_function(Oid function) {
         return note_lasting_state(routing::Pin::random_seed);
     case F_PG_BACKUP_START:
         return note_session_state(routing::Pin::backup);
+    case F_SET_CONFIG:
+        return note_possible_assignment();
     case F_PG_NOTIFY:
         return note_notification();
     case F_CURRVAL:
