@@ -5,3 +5,11 @@
    earlier version: that overrides the user's choice, and pg_dump then omits the user's own grants on that object. */
 
 \echo Use "ALTER EXTENSION pg_ha UPDATE" to load this file. \quit
+
+/* No DDL command adds an OUT parameter. The function and the view keep their OIDs and privileges. */
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_cat(proargnames, '{apply_delay_seconds,awaits_apply_delay}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o,o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(proallargtypes, '{float8,bool}'::pg_catalog.regtype[]::pg_catalog.oid[])
+WHERE oid OPERATOR(pg_catalog.=) 'ha_resource_status()'::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_resources AS SELECT * FROM ha_resource_status();

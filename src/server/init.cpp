@@ -20,6 +20,7 @@
 #include "session/rewind_source.hpp"
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
+#include "shared/read_limit.hpp"
 #include "start/default_identity.hpp"
 #include "start/layout_check.hpp"
 #include "start/library_guard.hpp"
@@ -136,6 +137,7 @@ void _PG_init(void) {
 #endif
     backup::define_settings();
     config::define_setting();
+    define_max_read_age();
     define_removal_timeout();
     readiness::define_setting();
     repository_define_setting();

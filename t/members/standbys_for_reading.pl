@@ -36,8 +36,8 @@ for my $name (qw(oslo paris rome)) {
 wait_voters('london', qw(london paris rome));
 $cluster->wait_standby_of('oslo', 'london');
 is($cluster->sql('london', q{SELECT sync_state FROM pg_stat_replication WHERE application_name = 'oslo'}), 'async', 'no commit waits for oslo');
-$cluster->until_true(20, 'it takes reads', sub { PgHaHttp::status($cluster, 'oslo', '/replica') == 200 });
-is(PgHaHttp::status($cluster, 'oslo', '/sync'), 503, 'but not those that need a synchronous standby');
+$cluster->until_true(20, 'it takes reads that ask for it', sub { PgHaHttp::status($cluster, 'oslo', '/replica?tag_delayed=true') == 200 });
+is(PgHaHttp::status($cluster, 'oslo', '/sync?tag_delayed=true'), 503, 'but not those that need a synchronous standby');
 my ($status, undef, $err) = $cluster->try_sql('london', q{SELECT ha_switchover('oslo')});
 ok($status != 0 && $err =~ /oslo is a read replica: pg_ha.voter is off there.*HINT:/s, 'no operator hands over to it') or diag($err);
 

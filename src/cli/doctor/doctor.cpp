@@ -3,6 +3,7 @@
 
 #include "backup_checks.hpp"
 #include "checkup.hpp"
+#include "cli/cluster/reason_codes.hpp"
 #include "cli/command/command_line.hpp"
 #include "cli/host/host_software.hpp"
 #include "cli/host/programs.hpp"
@@ -104,7 +105,7 @@ void check_cluster(const View &view, bool has_lockout, Report &report) {
             report.find("fence", name, reason,
                         "When the server is healthy again: pg_hactl unfence " + name + ". If it is permanently lost: pg_hactl remove " + name + ".");
         if (view.members.text(row, "kind") != "witness" && view.members.text(row, "liveness") == "alive" &&
-            !view.members.is_true(row, "is_primary") && !view.members.is_true(row, "streaming"))
+            !view.members.is_true(row, "is_primary") && !view.members.is_true(row, "streaming") && !has_reason(view.members, row, Reason::awaits_delay))
             report.find("streaming", view.members.text(row, "name"), "receives no WAL" + (reason.empty() ? "" : ": " + reason),
                         "Check that pg_ha.replication_conninfo lets it connect to the primary. docs/reference/messages.md explains this text; its log has more. "
                         "To re-clone it, run pg_hactl reinit there.");

@@ -10,7 +10,8 @@
 //  - a member that an operator has fenced (member_fence.cpp); sessions that are open there already end with their next
 //    statement, so that a pool makes new ones elsewhere;
 //  - an old primary whose WAL nobody has compared yet, or which has diverged: he would read rows that
-//    were never committed anywhere else.
+//    were never committed anywhere else;
+//  - a standby whose data is over the age limit (read_limit.hpp); open sessions end with their next transaction.
 // Every other standby takes everybody, with a primary or without: reading must stay possible when the
 // cluster has no quorum.  So does a server that is no member.
 //
@@ -30,6 +31,7 @@
 #include "shared/compat.hpp"
 #include "shared/control_file.hpp"
 #include "shared/guc.hpp"
+#include "shared/read_limit.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"
 #include "shared/verification.hpp"
@@ -46,6 +48,7 @@ extern "C" {
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 }
 
 namespace pg_ha {
@@ -104,11 +107,20 @@ int hint_unfence(const Snapshot *seen) {
     return errhint("Connect to %s at %s. \"pg_hactl unfence %s\" ends the fence.", seen->primary_name, primary_address(seen), guc_node_name);
 }
 
+bool is_too_old() {
+    return is_too_old_for_reads();
+}
+
+const char *why_too_old(const Snapshot *) {
+    return "this standby has not been current within pg_ha.max_read_age";
+}
+
 constexpr Reason reasons[] = {
     {is_promoting, why_promoting, hint_primary},
     {is_fenced, why_fenced, hint_primary},
     {is_fenced_member, why_fenced_member, hint_unfence},
     {may_have_diverged, why_may_have_diverged, hint_primary},
+    {is_too_old, why_too_old, hint_primary},
 };
 
 const Reason *first_reason() {
@@ -191,11 +203,16 @@ bool admission_is_open() {
 }
 
 void admission_end_if_fenced() {
-    if (!is_fenced_member() || MyBackendType != B_BACKEND || !IsTransactionState() || is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
+    // A transaction that has begun within the age limit may finish.
+    const bool began_too_late = is_too_old() && is_too_old_for_reads(GetCurrentTimestamp() - GetCurrentTransactionStartTimestamp());
+    if (!(is_fenced_member() || began_too_late) || MyBackendType != B_BACKEND || !IsTransactionState() ||
+        is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
         return;
     Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     if (!read_snapshot_head(seen))
         seen->valid = false;
+    if (began_too_late)
+        ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", why_too_old(seen)), hint_primary(seen)));
     ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", why_fenced_member(seen)), hint_unfence(seen)));
 }
 
