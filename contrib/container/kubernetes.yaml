@@ -91,6 +91,9 @@ metadata:
 spec:
   selector: {app: db-router}
   ports: [{name: postgres, port: 5432, targetPort: write}]
+  # A router ends the other sessions of a client that has lost a lock, but knows only its own.
+  sessionAffinity: ClientIP
+  sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}
 ---
 # The Service leads to every router, whichever server is the primary.
 apiVersion: v1

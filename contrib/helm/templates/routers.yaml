@@ -32,6 +32,11 @@ spec:
 {{- define "pg-ha.routerService" -}}
 selector: {app: {{ first . }}}
 ports: [{name: postgres, port: 5432, targetPort: {{ last . }}}]
+{{- if eq (last .) "write" }}
+# A router ends the other sessions of a client that has lost a lock, but knows only its own.
+sessionAffinity: ClientIP
+sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}
+{{- end }}
 {{- end }}
 
 {{- define "pg-ha.routerPod" -}}
