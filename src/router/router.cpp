@@ -194,6 +194,8 @@ private:
             context_.successor = successor_.get();
         else if (kind == Handover::Kind::shut_down && routing::decode(content, seconds))
             shut_down(std::chrono::seconds(seconds));
+        else if (kind == Handover::Kind::lost_guard)
+            context_.end_sessions_of(content);
         else if (Relay *relay = kind == Handover::Kind::cancel ? context_.session_to_cancel(content) : nullptr)
             relay->cancel();
     }
@@ -203,7 +205,9 @@ private:
         for (const auto &[descriptor, port] : inheritance.listeners)
             listeners_.adopt(descriptor, port);
         const auto received = [this](Handover::Kind kind, std::string_view content, Fd &socket) {
-            if (kind == Handover::Kind::session && socket.get() >= 0)
+            if (kind == Handover::Kind::lost_guard)
+                context_.end_sessions_of(content);
+            else if (kind == Handover::Kind::session && socket.get() >= 0)
                 clients_.adopt(std::make_shared<Socket>(io_, socket.release()), content);
         };
         context_.predecessor.emplace(io_, inheritance.handover,

@@ -13,9 +13,6 @@ namespace pg_ha::routing {
 
 // ---- may this session move? ----
 
-using PinSet = unsigned;
-constexpr PinSet bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
-
 inline constexpr PinSet pins_of_ticket = bit_of(Pin::advisory_locks) | bit_of(Pin::listen);
 
 struct SessionPins {
@@ -47,7 +44,8 @@ struct SessionPins {
         return {.pin = pin,
                 .keeps_backend = is_pooled && (needs_backend || has_backend_memory || awaits_second_phase),
                 .holds_transaction_locks = holds_transaction_locks,
-                .hidden_pin = hidden};
+                .hidden_pin = hidden,
+                .later_pins = pins & ~bit_of(pin)};
     }
 
     // True if the session has, or is about to get, only such state as a ticket carries.

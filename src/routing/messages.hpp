@@ -54,9 +54,13 @@ inline constexpr Capabilities stores_statements = 512;
 // The router sends Untracked and PoolFigures::pinned_clients. A shared backend leaves its client's pin to that figure.
 inline constexpr Capabilities reports_pins = 1024;
 
+// The server follows Attach::locked_since. The router ends an idle session that has lost its transaction only at its
+// next request.
+inline constexpr Capabilities finishes_transactions = 2048;
+
 inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets | replays |
                                                  carries_transactions | reports_lock_waits | stores_statements |
-                                                 reports_pins;
+                                                 reports_pins | finishes_transactions;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -118,12 +122,17 @@ struct Request {
     // With `attaches`: the backend may serve other clients of the same role later. It sends Admitted.
     bool pooled = false;
 
+    // The router's name for the client's host. It needs no proof, because it only serves the dry run of a switchover.
+    std::string_view client_host{};
+
     static auto fields(auto &self) {
         return std::tie(self.purpose, self.connection, self.cancel_key, self.read_only, self.resumes,
                         self.keeps_passwords, self.splitting, self.client_address, self.client_port,
                         self.client_uses_tls, self.certificate);
     }
-    static auto appended(auto &self) { return std::tie(self.client_facts, self.reports_seen, self.pooled); }
+    static auto appended(auto &self) {
+        return std::tie(self.client_facts, self.reports_seen, self.pooled, self.client_host);
+    }
     [[nodiscard]] bool is_understood() const { return purpose <= Purpose::cancel && splitting <= Splitting::standby; }
 };
 
@@ -402,6 +411,12 @@ enum class Pin : std::uint8_t {
     transaction_locks, // no message has this one; see Mobility
 };
 
+using PinSet = unsigned;
+constexpr PinSet bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
+
+// The other sessions of the same client may rely on this state.
+inline constexpr PinSet guarding_pins = bit_of(Pin::advisory_locks) | bit_of(Pin::unlogged_tables);
+
 struct PinText {
     const char *code;
     const char *reason;
@@ -433,6 +448,12 @@ inline const PinText &text_of(Pin pin) {
     return pin_texts[index < std::extent_v<decltype(pin_texts)> ? index : 0];
 }
 
+// Why a session ends although its state could move.
+inline constexpr PinText text_of_lost_transaction = {"transaction_lost",
+                                                     "Its transaction is older than pg_ha.drain_timeout."};
+inline constexpr PinText text_of_lost_guard = {
+    "client_lost_lock", "Another session with the same role, database and address loses a lock or an unlogged table."};
+
 // Why a session keeps its backend in a pool.
 inline PinText text_of_keeping(Pin pin) {
     if (pin != Pin::none && pin != Pin::unlogged_tables)
@@ -455,7 +476,7 @@ struct Mobility {
     // In a pool: the backend has state that no other client may get, or that no other backend would have.
     bool keeps_backend = false;
 
-    bool may_replay = false; // pg_ha.replay_transactions
+    bool may_replay = false; // pg_ha.replay_transactions is "on" or "keep_keys"
 
     // The session must not outlive its open transaction unnoticed. A router without `carries_transactions` gets
     // Pin::advisory_locks for that.
@@ -468,12 +489,15 @@ struct Mobility {
     // Not none if `pin` is one that a ticket carries, and the session also has this one, which no ticket carries.
     Pin hidden_pin = Pin::none;
 
+    PinSet later_pins = 0;   // all that the session has beside `pin`
+    bool may_finish = false; // pg_ha.replay_transactions is "finish"
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
     static auto appended(auto &self) {
         return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration,
                         self.keeps_backend, self.may_replay, self.holds_transaction_locks, self.reuses_plans,
-                        self.ends_with_transaction, self.hidden_pin);
+                        self.ends_with_transaction, self.hidden_pin, self.later_pins, self.may_finish);
     }
 };
 
@@ -555,8 +579,11 @@ struct Unavailable {
     // With this, the next backend can reclaim the advisory locks and LISTEN of a session that has no other pin.
     std::string_view ticket{};
 
+    // The next primary may release the ticket's locks so long after it has opened. Zero means unknown.
+    std::uint32_t reclaim_timeout_ms = 0;
+
     static auto fields(auto &self) { return std::tie(self.ends_session); }
-    static auto appended(auto &self) { return std::tie(self.before_any_work, self.ticket); }
+    static auto appended(auto &self) { return std::tie(self.before_any_work, self.ticket, self.reclaim_timeout_ms); }
 };
 
 // What a backend had yet to send when it committed.
@@ -658,13 +685,18 @@ struct Attach {
     std::int64_t start_time = 0; // of the transaction that is replayed next
     ReplayPlan replay{};
 
+    // With a position, the replay fails if another transaction has taken one of its locks since then.
+    Position locked_since{};
+
     bool operator==(const Attach &) const = default;
     static auto fields(auto &self) {
         return std::tie(self.client, self.resume, self.settings, self.replaces_custom_settings, self.custom_settings,
                         self.drops_statements, self.statements, self.replaces_sequences, self.sequences, self.pin,
                         self.start_time);
     }
-    static auto appended(auto &self) { return std::tie(self.replay, self.statements_of, self.former_statements); }
+    static auto appended(auto &self) {
+        return std::tie(self.replay, self.statements_of, self.former_statements, self.locked_since);
+    }
     [[nodiscard]] bool is_understood() const {
         return is_list_of<CustomSetting>(custom_settings) && is_list_of<AttachedStatement>(statements) &&
                is_list_of<SequenceValue>(sequences);

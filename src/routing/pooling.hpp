@@ -25,7 +25,9 @@ struct PooledClient {
     std::string_view settings{};
     std::uint32_t statements = UINT32_MAX; // the number of named ones
 
-    static auto appended(auto &self) { return std::tie(self.settings, self.statements); }
+    std::string_view host{}; // see Request::client_host
+
+    static auto appended(auto &self) { return std::tie(self.settings, self.statements, self.host); }
     static auto fields(auto &self) {
         return std::tie(self.cancel_key, self.cancel_tail, self.address, self.port, self.has_application_name,
                         self.application_name, self.uses_unlogged_tables, self.is_new);

@@ -43,6 +43,9 @@ enum class ReplayObstacle : std::uint8_t {
 
     // The server finds this one. Release 1.3 reads it as `other` too.
     wait_for_lsn,
+
+    // The server finds this one, after Attach::locked_since.
+    lock_conflict,
 };
 
 struct ObstacleText {
@@ -60,7 +63,7 @@ inline constexpr ObstacleText obstacle_texts[] = {
     {"setval", "It could not be replayed, because it has called setval()."},
     {"commit", "It could not be replayed, because one of its requests also commits."},
     {"outside_effects", "It could not be replayed, because it may have effects outside the database."},
-    {"too_large", "It could not be replayed, because its requests exceed 1 MB."},
+    {"too_large", "It could not be replayed, because its requests or answers are too large."},
     {"out_of_memory", "It could not be replayed, because the router had no memory left for its requests."},
     {"transient_error", "It could not be replayed, because it had a conflict, a timeout or a cancellation."},
     {"protocol", "It could not be replayed, because the router could not repeat one of its requests."},
@@ -83,6 +86,8 @@ inline constexpr ObstacleText obstacle_texts[] = {
     {"key_snapshot", "Its generated keys could not be kept in order, because it would read rows that its original "
                      "snapshot did not have."},
     {"wait_for_lsn", "It could not be replayed, because it has used WAIT FOR LSN."},
+    {"lock_conflict",
+     "It could not be finished, because another transaction has changed or locked its rows or tables."},
 };
 
 inline const ObstacleText &text_of(ReplayObstacle obstacle) {

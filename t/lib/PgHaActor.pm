@@ -12,11 +12,13 @@ use warnings;
 use PgHaWire qw(extended simple startup_packet sync);
 use Time::HiRes qw(time);
 
-# The name is its application_name. It appends pairs of a time and a text to the log.
+# The name is its application_name. The address has the port, and optionally the client's own address. It appends pairs
+# of a time and a text to the log.
 sub new {
-    my ($class, $name, $port, $log, @steps) = @_;
+    my ($class, $name, $address, $log, @steps) = @_;
+    my ($port, $from) = @$address;
     my $self = bless { name => $name, port => $port, log => $log, steps => \@steps }, $class;
-    $self->{wire} = eval { PgHaWire->dial($port)->put(startup_packet(application_name => $name)) };
+    $self->{wire} = eval { PgHaWire->dial($port, undef, $from)->put(startup_packet(application_name => $name)) };
     @$self{qw(step began)} = ({ sql => 'login' }, time);
     return $self;
 }

@@ -99,7 +99,8 @@ sub port {
 
 sub open_connection {
     my ($self, $role, @steps) = @_;
-    $self->{actors}{$role} = PgHaActor->new("app$self->{key}_$role", $self->port($role), $self->{log}, @steps);
+    my @address = (scalar $self->port($role), $self->{is_direct} ? () : PgHaWire::own_address($self->{key}));
+    $self->{actors}{$role} = PgHaActor->new("app$self->{key}_$role", \@address, $self->{log}, @steps);
     return;
 }
 

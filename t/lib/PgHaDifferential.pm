@@ -19,13 +19,14 @@ use PgHaCluster;
 use PgHaConversation;
 use PgHaReference;
 use PgHaRouter;
-use PgHaWire qw(message simple);
+use PgHaWire qw(message own_address simple);
 use Time::HiRes qw(sleep);
 
 sub new {
     my ($class, %options) = @_;
     my $settings = "pg_ha.lease_duration = '10s'\nlog_min_error_statement = panic\nlog_checkpoints = off\n";
     $settings .= "pg_ha.end_lock_holders = on\n";    # a conversation may idle with row locks
+    $settings .= "pg_ha.on_lost_transaction = error\n";    # and goes on after a lost transaction
     my $cluster = PgHaCluster->new(more_ports => 1, settings => $settings, %options);
     my $self = bless { cluster => $cluster, counts => {} }, $class;
     $cluster->names > 1 ? $cluster->start_all : $cluster->start_first;
@@ -105,10 +106,10 @@ sub begin {
     my $conversation = $generator->new($seed, "$port$seed", @kinds);
     $conversation->{user} = $self->{user};
     $_->must($conversation->setup) for @$self{qw(admin reference)};
-    my %number = (direct => $self->{server}->port, routed => $self->routed_port($port));
     $self->{counts}{conversations}++;
     return { conversation => $conversation, seed => $seed, port => $port, log => [],
-        map { $_ => PgHaWire->new($number{$_}, user => $conversation->user) } keys %number };
+        direct => PgHaWire->new($self->{server}->port, user => $conversation->user),
+        routed => PgHaWire->new($self->routed_port($port), user => $conversation->user, from => own_address()) };
 }
 
 sub compare {

@@ -22,6 +22,7 @@ sub new {
 pg_ha.lease_duration = '2s'
 pg_ha.min_sync_standbys = 1
 pg_ha.end_lock_holders = on
+pg_ha.on_lost_transaction = error
 max_connections = 300
 max_locks_per_transaction = 128
 max_wal_size = 128MB
@@ -96,7 +97,10 @@ sub run {
     my @scripts;
     for my $case (@cases) {
         push @scripts, $self->start($case,
-            sub { (($case->{late}{ $_[0] } ? $late : $early)->port, 'pg_ha.replay_transactions' => $round->{mode}) });
+            sub {
+                my $router = $case->{late}{ $_[0] } ? $late : $early;
+                return ($router->port, 'pg_ha.replay_transactions' => $round->{mode}, from => PgHaWire::own_address());
+            });
     }
     advance($self->admin('postgres'), 'failover', @scripts);
     kill 'STOP', $late->pid;

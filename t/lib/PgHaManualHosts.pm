@@ -189,8 +189,6 @@ sub install {
     $self->follow('README.md', 'Connect an application', sub {
         $self->run($_) for qw(db1 db2 db1);
         $self->start_router($self->next_command);
-        my $has_setting = $self->sql('db1', q{SELECT current_setting('pg_ha.on_lost_transaction', true)});
-        $has_setting ? $self->run('db1') : $self->next_command;    # the last release lacks it
     });
     $self->as_application('CREATE TABLE orders (id int PRIMARY KEY)');
     $self->{orders} = 0;

@@ -16,6 +16,8 @@ use Test::More;
 use Time::HiRes qw(sleep);
 
 my ($inserted, $committed, $rolled_back) = ('INSERT 0 1; ready I', 'COMMIT; ready I', 'ERROR 40001; ready I');
+my $ended = 'FATAL 57P01; closed';
+my $retries = 'SET pg_ha.on_lost_transaction = error';
 
 sub new {
     my ($class, $cluster, $release, $bindir) = @_;
@@ -45,7 +47,7 @@ sub file { return $_[0]{cluster}->dir . "/$_[0]{table}.$_[1]"; }
 sub write_rows {
     my ($self) = @_;
     STDOUT->autoflush(1);
-    my $session = PgHaWire->new($self->{router}->port);
+    my $session = PgHaWire->new($self->{router}->port)->must($retries);
     for (my $id = 1; !-e $self->file('stop'); ++$id) {
         my $answer = $session->query(($id % 2 ? '' : 'BEGIN; ') . $self->insert($id));
         $answer = $session->query('COMMIT') if $answer =~ /ready T\z/;
@@ -75,7 +77,8 @@ sub wait_for_rows {
 
 # ---- commits in flight ----
 
-# Sends one INSERT and one COMMIT, each in a new session, and returns their backends once these wait for standbys.
+# Sends one INSERT and one COMMIT, each in a new session with the default settings, and returns their backends once these
+# wait for standbys.
 sub send_commits {
     my ($self, $primary, $answer_to_commit) = @_;
     my @ids = map { "$self->{table} request " . ++$self->{requests} } 1, 2;
@@ -111,10 +114,21 @@ sub commit_without_answer {
     return;
 }
 
-# The primary's WAL senders must be stopped. The router has to repeat the INSERT, and to fail the COMMIT.
+# A member of release 1.6 has another default than later ones.
+sub has_later_member {
+    return PgHaWire->new($_[0]{router}->port)->value('SHOW pg_ha.on_lost_transaction') eq 'disconnect';
+}
+
+# The primary's WAL senders must be stopped. The router has to repeat the INSERT. It finishes the COMMIT unless release
+# 1.6 takes part. With a router of 1.6, the next primary decides about the session, and otherwise the former one.
 sub commit_without_standbys {
     my ($self, $primary) = @_;
-    $self->send_commits($primary, $rolled_back);
+    my $is_later_router = $self->{router}->metrics =~ /^pg_ha_router_lost_transactions_total/m;
+    my $was_later_member = $self->has_later_member;
+    $self->send_commits($primary, sub {
+        return $self->has_later_member ? $ended : $rolled_back if !$is_later_router;
+        return !$was_later_member ? $rolled_back : $self->has_later_member ? $committed : $ended;
+    });
     $self->{found_before} = $self->commits_found;
     return;
 }
@@ -127,7 +141,7 @@ sub check_outcomes {
     my (@answers, @expected);
     for my $request (splice @{ $self->{in_flight} }) {
         my ($id, $session, $answer) = @$request;
-        push @expected, $answer;
+        push @expected, ref $answer ? $answer->() : $answer;
         push @answers, $self->{answers}{$id} = $session->answer;
     }
     $self->check_rows(PgHaWire->new($self->{router}->port), $self->{answers}, "$what, commits in flight");
@@ -147,7 +161,7 @@ sub check_rows {
     ++$rows{$_} for split /; /, $table;
     my @wrong = grep {
         my ($answer, $count) = ($answers->{$_}, $rows{$_} // 0);
-        is_acknowledged($answer) ? $count != 1 : $answer =~ /ready .\z/ ? $count != 0 : $count > 1;
+        is_acknowledged($answer) ? $count != 1 : $answer =~ /ready .\z|^FATAL/ ? $count != 0 : $count > 1;
     } sort keys %$answers;
     safety(is(scalar @wrong, 0, "$what: no row through $self->{name} is lost or doubled"),
         map { "$_ exists " . ($rows{$_} // 0) . " times after: $answers->{$_}\n" } @wrong);
@@ -159,10 +173,11 @@ sub verify {
     my $cluster = $self->{cluster};
     PgHaCluster::write_file($self->file('stop'), '');
     $cluster->until_true(90, "the writer of $self->{name} ends", sub { !PgHaCluster::is_running($self->{writer}) });
-    my %answers = (%{ $self->{answers} }, $self->writer_answers);
+    my %written = $self->writer_answers;
+    my %answers = (%{ $self->{answers} }, %written);
     $self->check_rows(PgHaWire->new($cluster->node($primary)->{port}), \%answers, keys(%answers) . ' requests');
-    is_deeply([ grep { !is_acknowledged($_) && !/^ERROR 40001; ready .\z/ } values %answers ], [],
-        "through $self->{name}, no session has ended, and 40001 is the only error");
+    is_deeply([ grep { !is_acknowledged($_) && !/^ERROR 40001; ready .\z/ } values %written ], [],
+        "through $self->{name}, the writer's session has not ended, and 40001 is its only error");
     return;
 }
 

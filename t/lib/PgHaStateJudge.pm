@@ -32,7 +32,7 @@ sub new {
     my ($class, %options) = @_;
     my $cluster = PgHaCluster->new(more_ports => 1, %options, settings => "pg_ha.lease_duration = '10s'\n"
         . "log_min_messages = log\nlog_line_prefix = '%m [%p] %e '\nlog_checkpoints = off\n"
-        . "max_prepared_transactions = 1\n");
+        . "max_prepared_transactions = 1\npg_ha.on_lost_transaction = error\n");
     my $self = bless { cluster => $cluster, counts => {} }, $class;
     $cluster->names > 1 ? $cluster->start_all : $cluster->start_first;
     $self->{server} = PgHaReference->new($cluster, $cluster->{more_ports}[0],

@@ -6,12 +6,13 @@ package PgHaWire;
 
 use strict;
 use warnings;
+use feature 'state';
 use Digest::SHA qw(hmac_sha256 sha256);
 use Exporter qw(import);
 use IO::Socket::INET;
 use MIME::Base64 qw(decode_base64 encode_base64);
 
-our @EXPORT_OK = qw(message startup_packet simple parse run_prepared extended sync);
+our @EXPORT_OK = qw(message own_address startup_packet simple parse run_prepared extended sync);
 
 my $timeout = 60;
 $SIG{PIPE} = 'IGNORE';    ## no critic (RequireLocalizedPunctuationVars)
@@ -39,18 +40,29 @@ sub extended { return parse('', shift) . run_prepared('', @_); }
 
 # ---- the connection ----
 
+# A router ends all sessions of a client that loses a lock. This returns the address of a client with that number, or of
+# a further client.
+sub own_address {
+    my ($number) = @_;
+    state $count = 0;
+    $number //= ++$count;
+    return '127.1.' . ($number >> 8 & 255) . '.' . ($number & 255);
+}
+
 # Sends nothing.
 sub dial {
-    my ($class, $port, $host) = @_;
+    my ($class, $port, $host, $from) = @_;
     $host //= '127.0.0.1';
-    my $socket = IO::Socket::INET->new("$host:$port") or die "could not connect to $host:$port: $!\n";
+    my $socket = IO::Socket::INET->new(PeerAddr => "$host:$port", LocalAddr => $from)
+        or die "could not connect to $host:$port: $!\n";
     return bless { socket => $socket, port => $port, input => '' }, $class;
 }
 
-# Takes host, password and startup parameters. login() has the answer, which is "ready I" after a success.
+# Takes host, the address `from`, password and startup parameters. login() has the answer, which is "ready I" after a
+# success.
 sub new {
     my ($class, $port, %given) = @_;
-    my $self = $class->dial($port, delete $given{host});
+    my $self = $class->dial($port, delete $given{host}, delete $given{from});
     $self->{password} = delete $given{password};
     $self->{login} = $self->request(startup_packet(%given));
     return $self;

@@ -16,6 +16,7 @@ use Test::More;
 my $size = 4;
 my $cluster = PgHaCluster->new(limit => 600,
     settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nlog_connections = on\n"
+        . "pg_ha.on_lost_transaction = error\n"
         . "max_prepared_transactions = 2\n");
 $cluster->start_all(sub {
     $cluster->sql('london', join ';', PgHaCrowd::setup(), 'CREATE TABLE notes (v int); GRANT ALL ON notes TO PUBLIC',

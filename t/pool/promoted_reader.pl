@@ -10,7 +10,7 @@ use PgHaCluster;
 use PgHaPool;
 use Test::More;
 
-my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '5s'\n");
+my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '5s'\npg_ha.on_lost_transaction = error\n");
 $cluster->start_all(sub { $cluster->sql('london', 'CREATE ROLE app LOGIN') });
 my $transactions = q{SELECT count(xact_start) FROM pg_stat_activity WHERE usename = 'app'};
 
@@ -32,7 +32,7 @@ for my $case (
         ($standby) = grep { $cluster->sql($_, $transactions) } @standbys;
         return $standby;
     });
-    my $writer = $pool->client(user => 'postgres')->must('BEGIN');
+    my $writer = $pool->client(user => 'postgres')->must('BEGIN', 'SELECT 1');
     $cluster->switch_over($old, $standby);
     $cluster->wait_standby_of($old, $standby);
     is(join('', map { $_->{link} } grep { $_->{user} eq 'postgres' } $pool->show('CLIENTS')), '',

@@ -13,7 +13,7 @@ use PgHaWire qw(simple);
 use Test::More;
 
 my $cluster = PgHaCluster->new(limit => 900, files => ['router_tsan'],
-    settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\n");
+    settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\npg_ha.on_lost_transaction = error\n");
 my $dir = $cluster->dir;
 enable_tls($cluster);
 $cluster->start_all(sub {

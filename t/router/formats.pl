@@ -39,9 +39,9 @@ sub capabilities_after {
 }
 
 my $status = $of_1_2{'Request.status'};
-my $added_in_1_3 = "\0" x 6;
+my $added_since = "\0" x 10;
 is(capabilities_after($status, ''), 0, 'a router of release 1.2 is welcome, without capabilities');
-is(capabilities_after("$status${added_in_1_3}more", pack('Q> N', 1 << 63 | 1, 0) . 'more'), 1,
+is(capabilities_after("$status${added_since}more", pack('Q> N', 1 << 63 | 1, 0) . 'more'), 1,
     'a later router with more fields gets the capabilities that both sides have');
 my %offsets = (purpose => 0, splitting => 28);
 for my $field (sort keys %offsets) {

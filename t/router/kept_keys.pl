@@ -12,7 +12,7 @@ use PgHaWire qw(message simple startup_packet sync);
 use Test::More;
 
 my $cluster = PgHaCluster->new(nodes => ['london'], files => ['wrong_clock.so'],
-    settings => "pg_ha.key_lifetime = '30min'\n");
+    settings => "pg_ha.key_lifetime = '30min'\npg_ha.on_lost_transaction = error\n");
 $cluster->start_first;
 $cluster->sql('london', <<'END');
 CREATE ROLE app LOGIN;

@@ -10,14 +10,14 @@ use PgHaCluster;
 use PgHaRouter;
 use PgHaSafety;
 use PgHaShortForm qw(end_short_form);
-use PgHaWire qw(simple);
+use PgHaWire qw(own_address simple);
 use Test::More;
 
 my ($cluster, $router, $primary);
 my $own_locks = q{SELECT string_agg(concat_ws(' ', classid, objid, objsubid, mode), ', ' ORDER BY objid)
     FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()};
 
-sub session { return PgHaWire->new($router->port)->must(@_); }
+sub session { return PgHaWire->new($router->port, from => own_address())->must(@_); }
 sub direct { return PgHaWire->new($cluster->node($primary)->{port})->must(@_); }
 sub others { return grep { $_ ne $primary } $cluster->names; }
 
@@ -29,7 +29,8 @@ sub wait_for_standbys {
 
 sub start_cluster {
     $cluster = PgHaCluster->new(@_, settings => "pg_ha.lease_duration = '4s'\npg_ha.min_sync_standbys = 1\n"
-            . "pg_ha.drain_timeout = '2s'\nmax_connections = 60\npg_ha.reclaim_timeout = '5min'\n");
+            . "pg_ha.drain_timeout = '2s'\nmax_connections = 60\npg_ha.reclaim_timeout = '5min'\n"
+            . "pg_ha.on_lost_transaction = error\n");
     $cluster->start_all;
     wait_for_standbys();
     direct('CREATE ROLE slow LOGIN', 'CREATE TABLE t (v text)', 'CREATE EXTENSION tcn',

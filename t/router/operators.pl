@@ -127,7 +127,7 @@ $cluster->sql('london', 'CREATE ROLE app LOGIN; CREATE UNLOGGED TABLE staging ()
 $cluster->sql('london', 'CREATE TABLE copied ()');
 my $pool = PgHaPool->new($cluster, 1);
 my ($discards, $leaves, @pinned) = map { $_->must('TABLE staging') } $pool->clients(4);
-my $sharing = $pool->client->must('SELECT 1');
+my $sharing = $pool->client(from => PgHaWire::own_address())->must('SELECT 1');
 metrics_become('london', 'write 5 read 0 unlogged_tables 4', 'the metrics count pinned clients without a backend');
 $discards->must('DISCARD ALL');
 $leaves->must('TABLE staging');
@@ -143,12 +143,12 @@ for my $client (PgHaWire->new($router->port)->must('LISTEN jobs'), $pool->client
 my ($manual_query) = PgHaManual::commands_of('docs/troubleshooting.md', 'Sessions end in a switchover');
 $cluster->poll('london', q{SELECT string_agg(usename || ' ' || reason_code, ', ' ORDER BY usename, reason_code) FROM (}
         . $manual_query->{text} =~ s/;\s*\z//r . ') ending',
-    'app unlogged_tables, app unlogged_tables, postgres listen, postgres protocol',
+    'app client_lost_lock, app unlogged_tables, app unlogged_tables, postgres listen, postgres protocol',
     "the manual's query finds them, and the sessions with a COPY inside a pipeline");
-$ctl->says(0, qr{cannot move: 4\n.*^ +0 +app +postgres +It has used an unlogged table}ms,
+$ctl->says(0, qr{cannot move: 5\n.*^ +0 +app +postgres +It has used an unlogged table}ms,
     'so does a dry run', @dry_run);
 $forecast = decode_json($ctl->says(0, qr/^\{/, 'as JSON', @dry_run, '--json'));
-cmp_ok($forecast->{ending_sessions}, '>=', 4, '... which counts them among the sessions that end');
+cmp_ok($forecast->{ending_sessions}, '>=', 5, '... which counts them among the sessions that end');
 
 # ---- drills ----
 
@@ -159,7 +159,8 @@ $ctl->says(1, qr{does not accept writes.*Nothing has been done}s, 'a drill refus
 $ctl->says(0, qr{through the router at .*\nthe client got no error\n.*passed: nothing was lost}s,
     'through the router, the client of a drill gets no error', 'drill', @all, '--router', '127.0.0.1:' . $router->port);
 like($_->query('SELECT 1'), qr/closed\z/, 'a session that the dry run has listed ends') for @pinned;
-is($_->value('SELECT 1'), 1, 'another client of the pool moves') for $discards, $sharing;
+is($discards->query('SELECT 1'), 'FATAL 57P01; closed', 'so does another session of that client');
+is($sharing->value('SELECT 1'), 1, 'another client of the pool moves');
 wait_healthy();
 $ctl->says(0, qr{^the client got \d+ time}m, 'control: without it, the client gets errors', 'drill', @all);
 

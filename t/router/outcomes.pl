@@ -2,7 +2,7 @@
 #
 # Requests that are in flight when the primary or the link to it fails. A committed request gets its normal answer, an
 # uncommitted one is repeated or fails with 40001, and no error follows a commit. The table has no key, so it shows a
-# request that has run twice.
+# request that has run twice. The sessions outlive their transactions here; lost_transactions.pl has the defaults.
 use strict;
 use warnings;
 use FindBin;
@@ -16,7 +16,8 @@ use PgHaShortForm qw(end_short_form);
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
-my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nmax_prepared_transactions = 10\n";
+my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nmax_prepared_transactions = 10\n"
+    . "pg_ha.on_lost_transaction = error\npg_ha.replay_transactions = off\n";
 my ($cluster, $router, $primary);
 my $round = 0;
 
@@ -155,7 +156,7 @@ my @unreplicated = (
 my @idle = (
     [ 'idle, then ROLLBACK', [ 'BEGIN', $insert ], '', undef, 0, then => [ ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'idle, then COMMIT', [ 'BEGIN', $insert ], '', undef, 0, then => [ COMMIT => 'ERROR 40001; ready I' ] ],
-    [ 'idle after an effect', [ 'BEGIN', $c_function ], '', $unknown, 0 ],
+    [ 'idle after an effect', [ 'BEGIN', $c_function ], '', undef, 0, then => [ COMMIT => $unknown ] ],
     [ 'idle, then a fast-path call', [ 'BEGIN', $insert ], '', undef, 0,
         then => [ \$call_of_version => 'ERROR 40001; ready E', ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'unfinished COPY', [], '', undef, 0, start => 'COPY t FROM STDIN', then => [ undef, 'ERROR 40001; ready I' ] ],
@@ -216,7 +217,7 @@ sub check {
             is($session->request($request), $expected, "$name: then $expected");
         }
         is($session->query('SELECT 1'), '1; SELECT 1; ready I', "$name: the session continues")
-            if ($case->{answer} // '') !~ /closed\z/;
+            if !grep { ($_ // '') =~ /closed\z/ } $case->{answer}, @{ $case->{then} // [] };
         $cluster->sql($primary, $case->{finish}) if $case->{finish};
         safety(is(rows_of($case), $case->{rows}, "$name: rows"));
     }

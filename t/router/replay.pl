@@ -21,6 +21,7 @@ my $cluster = PgHaCluster->new(settings => <<'END');
 pg_ha.lease_duration = '2s'
 pg_ha.min_sync_standbys = 1
 pg_ha.key_lifetime = '1h'    # the keys wait for the setup of all other cases, and for two failovers
+pg_ha.on_lost_transaction = error
 max_connections = 150
 max_prepared_transactions = 2
 END
@@ -61,7 +62,8 @@ my $trusted = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 60), key_
 
 sub session {
     my ($name, $mode, $via) = @_;
-    return PgHaWire->new(($via // $router)->port, application_name => $name, 'pg_ha.replay_transactions' => $mode);
+    return PgHaWire->new(($via // $router)->port, application_name => $name, 'pg_ha.replay_transactions' => $mode,
+        from => PgHaWire::own_address());
 }
 sub insert { return "INSERT INTO t VALUES ($_[0])"; }
 sub stored { return $cluster->sql($primary, "SELECT string_agg(v, ',' ORDER BY v) FROM t WHERE client = '$_[0]'"); }

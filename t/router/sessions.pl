@@ -31,7 +31,7 @@ sub start_cluster {
     $router = PgHaRouter->new($cluster, hosts => ['paris'], options => [qw(--wait-timeout 60)]);
     return;
 }
-sub session { return PgHaWire->new($router->port)->must(@_); }
+sub session { return PgHaWire->new($router->port, from => PgHaWire::own_address())->must(@_); }
 sub direct { return PgHaWire->new($cluster->node($primary)->{port}); }
 sub others { return grep { $_ ne $primary } $cluster->names; }
 sub rows { return $cluster->sql($primary, "SELECT count(*) FROM t WHERE v = '$_[0]'"); }
@@ -295,8 +295,8 @@ $cluster->sql($primary, $_) for 'ALTER SYSTEM SET pg_ha.drain_timeout = 0', 'SEL
 $cluster->poll($primary, 'SHOW pg_ha.drain_timeout', '0', 'the drain is disabled');
 $open->must('BEGIN', q{INSERT INTO t VALUES ('undrained')});
 $cluster->switch_over($primary);
-is($open->query('COMMIT'), 'ERROR 40001; ready I', 'control: without the drain, an open transaction fails');
 $primary = $cluster->wait_primary(others());
+is($open->query('SELECT 1'), 'FATAL 57P01; closed', 'control: without the drain, an open transaction fails');
 safety(is(rows('undrained'), 0, 'and leaves no row'));
 
 # -- no primary

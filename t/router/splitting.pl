@@ -10,7 +10,7 @@ use PgHaRouter;
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
-my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '2s'\n");
+my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '2s'\npg_ha.on_lost_transaction = error\n");
 $cluster->start_all;
 $cluster->sql('london', <<'END');
 CREATE TABLE t (v int); INSERT INTO t VALUES (1); CREATE UNLOGGED TABLE u AS SELECT 5 AS v; CREATE SEQUENCE s;

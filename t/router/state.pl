@@ -42,7 +42,7 @@ END
 my $router = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 60)]);
 
 sub direct_port { return $cluster->node($primary)->{port}; }
-sub session { return PgHaWire->new($router->port, @_); }
+sub session { return PgHaWire->new($router->port, from => PgHaWire::own_address(), @_); }
 sub prepare { return \(parse(@_) . sync); }
 sub run { return \(run_prepared(@_) . sync); }
 

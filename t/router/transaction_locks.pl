@@ -13,7 +13,7 @@ use PgHaManual ();
 use PgHaRouter;
 use PgHaSafety;
 use PgHaShortForm qw(end_short_form);
-use PgHaWire qw(extended message parse run_prepared simple sync);
+use PgHaWire qw(extended message own_address parse run_prepared simple sync);
 use Test::More;
 
 my ($cluster, $ctl, $router, $pool, $primary);
@@ -21,8 +21,8 @@ my $ended = 'FATAL 57P01; closed';
 my $refused = 'ERROR HA008; ready I';
 my $committed = 'COMMIT; ready I';
 
-sub session { return PgHaWire->new($router->port)->must(@_); }
-sub pooled { return PgHaWire->new($pool->port)->must(@_); }
+sub session { return PgHaWire->new($router->port, from => own_address())->must(@_); }
+sub pooled { return PgHaWire->new($pool->port, from => own_address())->must(@_); }
 sub direct { return PgHaWire->new($cluster->node($primary)->{port})->must(@_); }
 sub elsewhere { return PgHaWire->new($cluster->node($primary)->{port}, database => 'template1')->must(@_); }
 sub documented { return map { $_->{text} } PgHaManual::commands_of(@_); }
@@ -41,7 +41,7 @@ sub wait_for_standbys {
 sub start_cluster {
     $cluster = PgHaCluster->new(@_, settings => "pg_ha.lease_duration = '4s'\npg_ha.min_sync_standbys = 1\n"
             . "max_connections = 60\npg_ha.reclaim_timeout = '5min'\npg_ha.lock_holder_timeout = 0\n"
-            . "pg_ha.drain_timeout = '2s'\n");
+            . "pg_ha.drain_timeout = '2s'\npg_ha.on_lost_transaction = error\n");
     $cluster->start_all;
     wait_for_standbys();
     direct('CREATE ROLE slow LOGIN', 'CREATE ROLE app', 'CREATE SEQUENCE s', 'CREATE TABLE versions (v int)',
@@ -141,7 +141,8 @@ $_->must('ROLLBACK') for splice(@no_holders), $pinging;
 direct('CREATE ROLE daemon LOGIN', documented('docs/router.md', 'When a switchover waits'),
     'CREATE UNLOGGED TABLE workers ()');
 my @daemon = ('BEGIN', 'SAVEPOINT s', 'SELECT pg_advisory_xact_lock(5)');
-my ($daemon, $carried) = map { PgHaWire->new($router->port, user => 'daemon')->must(@$_) } \@daemon, [ with_lock(6) ];
+my ($daemon, $carried) =
+    map { PgHaWire->new($router->port, user => 'daemon', from => own_address())->must(@$_) } \@daemon, [ with_lock(6) ];
 my $migration = session(with_lock(4), 'SAVEPOINT s');
 my $minion = session('LISTEN jobs', 'TABLE workers');
 wait_for_obstacle();
@@ -346,7 +347,7 @@ is($flyway->query('COMMIT'), $committed, 'a holder that can be carried survives'
 wait_for_standbys();
 $cluster->sql($_, q{ALTER SYSTEM SET pg_ha.reclaim_timeout = '200ms'}) for others();
 $cluster->sql($_, 'SELECT pg_reload_conf()') for others();
-my $impatient = PgHaWire->new($router->port, user => 'slow')->must(with_lock(6));
+my $impatient = PgHaWire->new($router->port, user => 'slow', from => own_address())->must(with_lock(6));
 $slow = slow_session('BEGIN', 'LOCK whole IN EXCLUSIVE MODE');
 undef $_ for $listener, $detailed;
 switch_over();
@@ -397,16 +398,11 @@ $cluster->start($old);
 wait_for_standbys();
 @holders = (idle_holders(), session(with_row(1)), pooled(with_row(2)),
     session(with_lock(4))->put(simple('SELECT pg_sleep(600)')));
-direct('ALTER ROLE app LOGIN', documented('docs/clients.md', 'Lost transactions'));
-my @unretrying = map { PgHaWire->new($_->port, user => 'app') } ($router, $pool) x 2;
-push @holders, map { $_->must('BEGIN', 'INSERT INTO whole DEFAULT VALUES') } splice @unretrying, 2;
 my ($bystander, @pingers) = map { session('BEGIN', 'TABLE t') } 1 .. 4;
 wait_event('PgSleep', 1);
 wait_for_holders(5, 3);
 $cluster->kill_everything($primary);
 safety(is($_->answer, $ended, 'so does a failover')) for @holders;
-like($holders[-1]->error('M'), qr/transaction was rolled back/, 'also any transaction whose role asks for that');
-is($_->query('SELECT 1'), '1; SELECT 1; ready I', 'whose idle sessions still move') for @unretrying;
 for my $ping (simple(''), extended('-- ping') . sync, sync) {
     my $session = shift @pingers;
     safety(is($session->request($ping), 'ERROR 40001; ready E', 'a ping fails in a lost transaction'));
@@ -428,6 +424,7 @@ SKIP: {
     local $ENV{PG_HA_PLANTED_BUG} = 'reservations_ignored,transaction_locks_unreported';
     $cluster->start($successor);
     wait_for_standbys();
+    direct('ALTER ROLE postgres SET pg_ha.replay_transactions = off');
     ($slow, $blocker) = (slow_session(@slow_locks), session(with_lock(1), 'INSERT INTO versions VALUES (1)'));
     switch_over($successor);
     is(direct()->value('SELECT pg_try_advisory_xact_lock(9)'), 't', 'control: without the gates, a rival gets a lock');

@@ -13,7 +13,7 @@ use PgHaWire qw(extended parse run_prepared simple sync);
 use Test::More;
 
 plan(skip_all => 'PostgreSQL 19 and later have WAIT FOR') if PgHaCluster::major() < 19;
-my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '3s'\n");
+my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '3s'\npg_ha.on_lost_transaction = error\n");
 $cluster->start_all;
 my $primary = $cluster->wait_whole;
 my @standbys = grep { $_ ne $primary } $cluster->names;

@@ -101,9 +101,6 @@ def connect():
         try:
             connection = psycopg2.connect(conninfo, target_session_attrs="read-write", connect_timeout=2, application_name="appender")
             connection.set_session(isolation_level="SERIALIZABLE")
-            with connection.cursor() as cursor:
-                cursor.execute("SET pg_ha.fence_reads = error")  # a deposed primary shows nothing old
-            connection.commit()
             return connection
         except psycopg2.Error:
             time.sleep(0.05)
@@ -165,7 +162,7 @@ class RoutedSession:
         self.socket = socket.create_connection(("127.0.0.1", self.port), timeout=100)
         self.input = self.socket.makefile("rb")
         self.exchange(message(b"", struct.pack("!I", 3 << 16) + f"user\0postgres\0database\0{database}\0application_name\0appender\0\0".encode()))
-        self.exchange(simple_query([f"SET default_transaction_isolation = '{isolation}'", "SET pg_ha.fence_reads = error"]))
+        self.exchange(simple_query([f"SET default_transaction_isolation = '{isolation}'", "SET pg_ha.on_lost_transaction = error"]))
 
     @classmethod
     def connect(cls):

@@ -22,7 +22,8 @@ Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
 my $cluster = PgHaCluster->new(limit => 86_400,
-    settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nlog_connections = on\n");
+    settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nlog_connections = on\n"
+        . "pg_ha.on_lost_transaction = error\n");
 $cluster->start_all(\&ScramUser::create);
 my $primary = $cluster->wait_whole;
 $cluster->sql($primary, PgHaCrowd::setup());

@@ -24,7 +24,7 @@ my $dir = $cluster->dir;
 $cluster->start_all;
 my $primary = $cluster->wait_whole;
 my $router = PgHaRouter->new($cluster);
-my @modes = ('off', 'off again', 'on', 'keep_keys');
+my @modes = ('off', 'off again', 'finish', 'on', 'keep_keys');
 my %loads = ('transaction of pgbench -N' => <<'TRANSFER', 'two INSERTs with RETURNING' => <<'KEYS');
 \set aid random(1, 100000)
 BEGIN;

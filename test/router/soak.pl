@@ -33,6 +33,7 @@ my $no_network = $needs_network && PgHaNetwork->unavailable;
 die "--fault partition is not possible: $no_network\n" if $no_network;
 my $cluster = ($needs_network ? 'PgHaNetwork' : 'PgHaCluster')->new(limit => 86_400, http => 1, more_ports => 3,
     settings => "pg_ha.fence_wait = -1\nlog_checkpoints = off\n");    # -1 is the product's default
+$cluster->{settings} .= "pg_ha.on_lost_transaction = error\n";    # the clients never reconnect
 $cluster->{settings} .= "max_connections = 200\n" if $replay;
 my $dir = $cluster->dir;
 $ENV{PGPASSWORD} = $ScramUser::password;

@@ -72,7 +72,7 @@ std::optional<RoutedSessions> read_routed_sessions(Session &session, const std::
              .application = rows->text(row, "application_name"),
              .in_transaction = rows->is_true(row, "in_transaction"),
              .can_move = rows->is_true(row, "can_move"),
-             .survives_switchover = rows->is_true(row, "can_move") || rows->is_true(row, "survives_switchover"),
+             .survives_switchover = !rows->get(row, "reason_code") || rows->is_true(row, "survives_switchover"),
              .reason_code = rows->text(row, "reason_code"),
              .reason = rows->text(row, "reason")});
     }

@@ -21,7 +21,7 @@ struct RoutedSession {
     bool in_transaction = false;
     bool can_move = true;
     bool survives_switchover = true;
-    std::string reason_code{}, reason{}; // empty if it can move
+    std::string reason_code{}, reason{}; // empty if it can move, and survives a switchover
 };
 using RoutedSessions = std::vector<RoutedSession>;
 

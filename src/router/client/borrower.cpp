@@ -236,6 +236,8 @@ void Borrower::take_grant(PooledBackend &backend) {
 
 void Borrower::use(Place place, PooledBackend &backend) {
     assignments_ += core_.has_logged_in() ? 1 : 0;
+    if (place == core_.main_place())
+        last_term_ = places_[place].home->term;
     if (!backend.connection)
         return log_in(place, backend);
     Link &link = *(places_[place].link = static_cast<Link *>(backend.connection.get()));
@@ -448,6 +450,9 @@ void Borrower::follow_topology() {
     } else if (advice == Advice::leave) {
         session_.leave_server();
     }
+    // The client's other sessions must not find the tables empty before this one's next request.
+    if (!is_read_only && topology.primary() && topology.primary()->term != last_term_)
+        session_.pool_client().lose_unlogged_tables();
     if (link(core_.main_place()) == nullptr) {
         refused_.clear();
         pause_.stop();

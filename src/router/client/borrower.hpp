@@ -109,6 +109,7 @@ private:
     Timer login_timer_{cluster_.io()};
     Timer last_answer_timer_{cluster_.io()};
     std::uint64_t pinned_to_ = 0; // what `pooling_` has counted
+    std::uint32_t last_term_ = 0; // of the server of the last main backend
 
     Waiter waiter_; // for a main backend
     Instant::duration time_in_queue_{};

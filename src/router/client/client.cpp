@@ -44,6 +44,14 @@ Relay *ClientContext::session_to_cancel(std::string_view request) {
     return nullptr;
 }
 
+void ClientContext::end_sessions_of(std::string_view client_key, const Relay *spared) {
+    // The end of a session can let a waiting login finish, which changes the map.
+    for (const auto &[key, client] : std::vector(by_cancel_key.begin(), by_cancel_key.end()))
+        if (Relay *other = client->relay();
+            other != nullptr && other != spared && other->core().identity().client_key() == client_key)
+            other->end_with_client();
+}
+
 Client::Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended)
     : context_(context), ended_(std::move(ended)), login_timer_(context.cluster.io()) {
     stream_.reset(std::move(socket));
@@ -71,7 +79,15 @@ Relay::Handlers Client::relay_handlers() {
             context_.pooling.forget_refusals(own->core().identity());
         }
     };
-    return {logged_in, [this] { end_session(); }};
+    // After an update, the holder stays with the old program, while its client's other sessions pass to the new one.
+    const auto lost_guard = [this](const Relay &holder) {
+        const std::string key = holder.core().identity().client_key();
+        for (Handover *other : {context_.successor, context_.predecessor ? &*context_.predecessor : nullptr})
+            if (other != nullptr)
+                other->send(Handover::Kind::lost_guard, key);
+        context_.end_sessions_of(key, &holder);
+    };
+    return {logged_in, lost_guard, [this] { end_session(); }};
 }
 
 // ---- a new connection ----

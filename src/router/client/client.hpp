@@ -33,6 +33,9 @@ struct ClientContext {
 
     // Returns the session that a cancel request names. If there is none, it passes the request to the predecessor.
     Relay *session_to_cancel(std::string_view request);
+
+    // A session of this client has lost its guard. See Identity::client_key().
+    void end_sessions_of(std::string_view client_key, const Relay *spared = nullptr);
 };
 
 struct Refusal {

@@ -2,6 +2,7 @@
 #include "relay.hpp"
 
 #include "os/log.hpp"
+#include "router/protocol/text.hpp"
 
 namespace pg_ha::router {
 
@@ -122,6 +123,21 @@ void Relay::advance() {
     waits_.update_timers();
     if (core_.has_ended() && main == nullptr && (core_.client_has_closed() || client_.drain()))
         handlers_.ended();
+    report_losses();
+}
+
+void Relay::report_losses() {
+    const SessionCore::Losses losses = session_->take_losses();
+    if (losses.transaction != nullptr) {
+        const PoolName name = pool_name_of(core_.identity().parameters());
+        write_log(LogLevel::warning, "",
+                  "transaction lost: host=" + core_.options().client_address +
+                      " port=" + std::to_string(core_.options().client_port) + " outcome=" + losses.outcome +
+                      " reason=" + losses.transaction + " user=" + quoted_for_log(name.role) +
+                      " database=" + quoted_for_log(name.database));
+    }
+    if (losses.guard)
+        handlers_.lost_guard(*this);
 }
 
 // The backends close when the relay is destroyed.

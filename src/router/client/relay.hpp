@@ -12,6 +12,7 @@ class Relay final : SessionEvents {
 public:
     struct Handlers {
         std::function<void()> logged_in;
+        std::function<void(const Relay &)> lost_guard; // see SessionCore::has_guard()
         std::function<void()> ended; // and its last bytes are sent; must not destroy the relay at once
     };
 
@@ -48,6 +49,9 @@ public:
     void end_between_transactions(const Error &error) {
         run([&] { session_->end_between_transactions(error); });
     }
+    void end_with_client() {
+        run([this] { session_->end_with_client(); });
+    }
     void end_now(const std::optional<Error> &error) {
         run([&] { session_->end_now(error); });
     }
@@ -83,6 +87,7 @@ private:
     void advance();
     void abort(const BrokenInvariant &broken);
     void cancel_for_server();
+    void report_losses();
     void count_work();
 
     Pooling &pooling_;

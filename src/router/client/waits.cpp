@@ -14,6 +14,11 @@ constexpr std::chrono::seconds deadline_interval{1};
 // A driver that prepares a statement in order to run it sends the rest of its request sooner.
 constexpr std::chrono::milliseconds sync_timeout{100};
 
+// A client that sends one statement after another has sent the next by then.
+constexpr std::chrono::milliseconds request_timeout{50};
+
+constexpr std::chrono::milliseconds reservation_interval{50};
+
 // The more it costs a request to go elsewhere, the longer it waits.
 int probes_allowed_for(const SessionCore &core, const Split *split) {
     if (split != nullptr && split->transaction_needs_reader())
@@ -89,6 +94,7 @@ void Waits::wait_for_wal() {
 
 void Waits::update_timers() {
     wait_for_replays();
+    watch_reservation();
     update_deadline();
     update_idle_timer();
     if (!borrower_.is_pooled() || !session_.has_unfinished_request() ||
@@ -100,6 +106,10 @@ void Waits::update_timers() {
 
 void Waits::wait_for_replays() {
     constexpr int polls_max = 50;
+    if (!session_.recovery().awaits_request())
+        request_timer_.stop();
+    else if (!request_timer_.is_running())
+        events_.start(request_timer_, request_timeout, [this] { session_.settle_transaction(); });
     if (!session_.waits_for_own_replay())
         replay_deadline_.stop();
     else if (!replay_deadline_.is_running())
@@ -112,6 +122,37 @@ void Waits::wait_for_replays() {
     });
 }
 
+// The session must end before the next primary releases its locks. A member that only this router cannot reach may be
+// that primary.
+void Waits::watch_reservation() {
+    const std::chrono::milliseconds timeout(session_.recovery().reclaim_timeout_ms());
+    if (timeout.count() == 0 || core_.has_ended())
+        return reserved_since_.reset();
+    const Topology &topology = cluster_.topology();
+    if (!reserved_since_)
+        left_primary_ = topology.primary();
+    const bool may_have_opened = std::ranges::any_of(topology.servers(), [&](const ServerPointer &server) {
+        const bool is_hidden = server->contact != Contact::answers && topology.advice(*server, true) != Advice::abandon;
+        return server != left_primary_ && (server == topology.primary() || is_hidden);
+    });
+    if (!reserved_since_ || !may_have_opened)
+        reserved_since_ = pooling_.now();
+    if (reservation_timer_.is_running())
+        return;
+    events_.start(reservation_timer_, reservation_interval, [this, timeout] {
+        if (reserved_since_ && pooling_.now() + reservation_interval >= *reserved_since_ + timeout)
+            session_.time_out({"08006", "terminating connection because its locks could not be restored in time", "",
+                               "Reconnect. If the router was only slow, raise pg_ha.reclaim_timeout."},
+                              "resume_failed");
+    });
+}
+
+// Holding each further request would only fill the queues of the applications.
+bool Waits::is_outage_too_long() const {
+    const std::optional<Instant> since = cluster_.outage_since(core_.options().read_only);
+    return since && pooling_.now() - *since >= cluster_.options().wait_timeout;
+}
+
 void Waits::update_deadline() {
     const bool seeks_backend_for_replay = core_.is(State::replaying) && !session_.replayer().is_running();
     if (session_.is_waiting()) {
@@ -119,7 +160,7 @@ void Waits::update_deadline() {
             return;
         waiting_since_ = pooling_.now();
         queue_time_before_ = borrower_.time_in_queue();
-        events_.start(deadline_, deadline_interval, [this] { time_out(); });
+        events_.start(deadline_, deadline_interval * (is_outage_too_long() ? 0 : 1), [this] { time_out(); });
     } else if (deadline_.is_running() || (borrower_.has_refusals() && !seeks_backend_for_replay)) {
         deadline_.stop();
         borrower_.end_search();
@@ -144,8 +185,9 @@ void Waits::time_out() {
         queue_time_before_ = in_queue - (now - waiting_since_);
     const Instant::duration queued = in_queue - queue_time_before_;
     const bool queue_is_over = borrower_.is_pooled() && queued >= options.pools.queue_timeout;
-    if (cluster_.topology().has_planned_outage(now) ||
-        (!queue_is_over && now - waiting_since_ - queued < options.wait_timeout))
+    const bool wait_is_over =
+        now - waiting_since_ - queued >= options.wait_timeout || (is_outage_too_long() && !is_paused);
+    if (cluster_.topology().has_planned_outage(now) || (!queue_is_over && !wait_is_over))
         return events_.start(deadline_, deadline_interval, [this] { time_out(); });
     const std::string last_failure = refusal ? refusal->message : borrower_.dial_failure();
     if (queue_is_over)

@@ -25,6 +25,8 @@ private:
     void find_position(Split &split);
     void wait_for_wal();
     void wait_for_replays();
+    void watch_reservation();
+    bool is_outage_too_long() const;
     void update_deadline();
     void time_out();
     void update_idle_timer();
@@ -57,11 +59,17 @@ private:
     Timer replay_timer_{cluster_.io()};
     Timer replay_deadline_{cluster_.io()};
 
+    // Of the session's locks in a switchover: the primary that they have left, and a time when no other had opened.
+    ServerPointer left_primary_;
+    std::optional<Instant> reserved_since_;
+    Timer reservation_timer_{cluster_.io()};
+
     // Of the waits for the client.
     std::optional<Instant> idle_since_;
     Instant idle_timer_ends_;
     Timer idle_timer_{cluster_.io()};
     Timer sync_timer_{cluster_.io()};
+    Timer request_timer_{cluster_.io()};
 };
 
 } // namespace pg_ha::router

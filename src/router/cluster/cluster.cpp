@@ -33,6 +33,10 @@ void Cluster::schedule_update() {
 void Cluster::update() {
     const bool advice_changed = topology_.update();
     begin_with_commits_of_primary();
+    for (const bool read_only : {false, true}) {
+        const Io::Clock::time_point since = outage_since(read_only).value_or(io().now());
+        outages_[read_only ? 1 : 0] = topology_.choose(read_only, {}) ? std::nullopt : std::optional(since);
+    }
     const std::vector<ServerPointer> &servers = topology_.servers();
     std::erase_if(watchers_, [&servers](const auto &entry) { return std::ranges::count(servers, entry.first) == 0; });
     for (const ServerPointer &server : servers) {

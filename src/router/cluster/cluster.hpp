@@ -32,6 +32,9 @@ public:
 
     std::string describe_problems() const;
 
+    // Returns since when the router has had no server for such a session, or nothing if it has one.
+    std::optional<Io::Clock::time_point> outage_since(bool read_only) const { return outages_[read_only ? 1 : 0]; }
+
     // The newest commit that a client of this router has been told of, also before its start.
     const routing::Position &newest_commit() const { return newest_commit_; }
     void note_commit(const routing::Position &newer) { newest_commit_ = newer; }
@@ -54,6 +57,7 @@ private:
     std::string_view logged_option_; // that no member matches
     routing::Position newest_commit_;
     std::string cluster_of_commit_; // empty: no primary has supplied it
+    std::array<std::optional<Io::Clock::time_point>, 2> outages_;
     Timer update_timer_;
     Timer avoid_timer_;
     PositionRounds position_rounds_{dial_settings_.io};

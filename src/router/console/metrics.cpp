@@ -54,6 +54,8 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
                {{"", counters.sessions_moved}});
     put_metric(out, "sessions_ended_total", "Sessions that could not continue.",
                labelled("reason", counters.sessions_ended));
+    put_metric(out, "lost_transactions_total", "Transactions that were lost with their backend.",
+               labelled("outcome", counters.lost_transactions));
     put_metric(out, "interrupted_requests_total", "Requests whose backend was lost before it answered.",
                labelled("outcome", counters.interrupted_requests));
     put_metric(out, "replays_total", "Open transactions that ran again on another backend.",

@@ -20,6 +20,7 @@ public:
         cancel = 'C',         // from the successor: a client's cancel request
         shut_down = 'X',      // from the successor
         session = 'S',        // to the successor, with the client's socket
+        lost_guard = 'G',     // in both directions: the key of a client whose sessions must end
     };
 
     struct Handlers {

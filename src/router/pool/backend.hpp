@@ -55,6 +55,7 @@ public:
         routing::Pin pin = routing::Pin::none;
         std::int64_t start_time = 0;
         routing::ReplayPlan replay{};
+        routing::Position locked_since{};
         routing::PooledClient client{};
         std::string_view resume{};
 

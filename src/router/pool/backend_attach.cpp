@@ -93,7 +93,8 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
                            .former_statements = difference.former_statements,
                            .statements_of = difference.statements_of,
                            .start_time = options.start_time,
-                           .replay = options.replay};
+                           .replay = options.replay,
+                           .locked_since = options.locked_since};
     if (has_settings_of(state) && attach == routing::Attach{.pin = applied_.pin})
         return;
     std::string client;

@@ -7,6 +7,9 @@ namespace pg_ha::router {
 
 namespace {
 
+// With pg_ha.replay_transactions = finish, a transaction that has read more is not replayed.
+constexpr std::size_t finished_row_bytes_max = std::size_t{16} * 1024;
+
 // Unlike a search in a string, this compiles to a bit test.
 template <char... types> bool is_one_of(char type) { return ((type == types) || ...); }
 
@@ -60,13 +63,16 @@ void Conversation::record(const Piece &piece) {
     if (!is_busy())
         return;
     const Request &request = requests_.queue().front();
-    if (!answer_.has_arrived && !in_transaction() && !transcript_.is_of_standby())
+    if (!answer_.has_arrived && !in_transaction() && !transcript_.is_of_standby()) {
         transcript_.begin(request, state_, false);
+        if (!mobility_.may_replay)
+            transcript_.limit_rows(finished_row_bytes_max);
+    }
     transcript_.take_answer(piece, request);
 }
 
 void Conversation::from_server(const Piece &piece) {
-    if (mobility_.may_replay || transcript_.is_recording())
+    if (mobility_.may_replay || mobility_.may_finish || transcript_.is_recording())
         record(piece);
     answer_.has_arrived = is_busy();
     // A notice must not wait for the end of a long statement. It may overtake messages that have no result.
@@ -245,7 +251,7 @@ void Conversation::record_report(std::string_view body) {
 
 // A transaction can turn pg_ha.replay_transactions off for itself.
 void Conversation::record_step(char status) {
-    if (status == 'I' || !(mobility_.may_replay || transcript_.is_of_standby()))
+    if (status == 'I' || !(mobility_.may_replay || mobility_.may_finish || transcript_.is_of_standby()))
         transcript_.clear();
     else if (!is_busy() || skipping_ || (client_sends_message() && requests_.queue().size() == 1))
         transcript_.give_up(routing::ReplayObstacle::protocol);

@@ -76,7 +76,7 @@ public:
                transcript_.bytes();
     }
 
-    // A server reports only the first pin, so temporary objects can hide advisory locks.
+    // A server of release 1.6 reports only the first pin, so temporary objects can hide advisory locks.
     bool may_hold_session_locks() const {
         return mobility_.pin == routing::Pin::advisory_locks || mobility_.pin == routing::Pin::temporary_objects;
     }

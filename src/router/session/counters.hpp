@@ -17,8 +17,10 @@ struct Counters {
     std::uint64_t sessions_moved = 0;
     std::uint64_t unnamed_statements = 0;
     std::uint64_t plans_reused = 0;
-    ByLabel sessions_ended{{"commit_lost", 0},     {"no_server", 0},     {"not_repeatable", 0},
-                           {"outcome_unknown", 0}, {"queue_timeout", 0}, {"resume_failed", 0}};
+    ByLabel sessions_ended{{"client_lost_lock", 0}, {"commit_lost", 0},     {"no_server", 0},
+                           {"not_repeatable", 0},   {"outcome_unknown", 0}, {"queue_timeout", 0},
+                           {"resume_failed", 0},    {"transaction_lost", 0}};
+    ByLabel lost_transactions{{"rolled_back", 0}, {"unknown", 0}};
     ByLabel interrupted_requests{{"committed", 0}, {"failed", 0}, {"repeated", 0}, {"replayed", 0}};
     ByLabel split_transactions{{"answered", 0}, {"behind", 0},  {"declined", 0},
                                {"failed", 0},   {"skipped", 0}, {"unavailable", 0}};

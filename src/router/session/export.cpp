@@ -85,7 +85,7 @@ std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counte
                        .keep_passwords = request.keeps_passwords,
                        .read_only = request.read_only,
                        .splits = request.splitting != routing::Splitting::none,
-                       .client_address = std::string(request.client_address),
+                       .client_address = std::string(given.has_key ? request.client_address : request.client_host),
                        .client_port = request.client_port,
                        .client_uses_tls = request.client_uses_tls,
                        .reports_seen = request.reports_seen,

@@ -48,6 +48,17 @@ std::optional<std::string_view> Identity::plain_application_name() const {
     return is_plain ? std::optional<std::string_view>(application_name_) : std::nullopt;
 }
 
+// A program may reach "localhost" by either address. A router of release 1.6 without a key hands no address over.
+std::string_view Identity::client_host() const {
+    const std::string_view address = options_.client_address;
+    return address == "::1" || address.empty() ? "127.0.0.1" : address;
+}
+
+std::string Identity::client_key() const {
+    const PoolName name = pool_name_of(parameters_);
+    return zero_terminated(client_host()) + zero_terminated(name.role) + name.database;
+}
+
 std::string Identity::login_key() const {
     std::string key = kind_of_connection(options_);
     routing::encode(key, std::string_view(options_.client_address));
@@ -95,7 +106,8 @@ routing::Request Identity::request_for(const routing::ConnectionId &id, bool res
                              .keeps_passwords = options_.keep_passwords,
                              .reports_seen = options_.reports_seen,
                              .client_facts = options_.client_facts,
-                             .pooled = is_pooled()};
+                             .pooled = is_pooled(),
+                             .client_host = client_host()};
     if (options_.splits)
         request.splitting = is_reader ? routing::Splitting::standby : routing::Splitting::primary;
     if (options_.has_key) {
@@ -109,14 +121,15 @@ routing::Request Identity::request_for(const routing::ConnectionId &id, bool res
 }
 
 routing::PooledClient Identity::pooled_client(bool uses_unlogged_tables) {
-    return {cancel_key(),
-            options_.cancel_tail,
-            options_.has_key ? options_.client_address : std::string_view(),
-            options_.client_port,
-            application_name_.has_value(),
-            application_name_ ? *application_name_ : std::string_view(),
-            uses_unlogged_tables,
-            std::exchange(result_.is_unlogged, false)};
+    return {.cancel_key = cancel_key(),
+            .cancel_tail = options_.cancel_tail,
+            .address = options_.has_key ? options_.client_address : std::string_view(),
+            .port = options_.client_port,
+            .has_application_name = application_name_.has_value(),
+            .application_name = application_name_ ? *application_name_ : std::string_view(),
+            .uses_unlogged_tables = uses_unlogged_tables,
+            .is_new = std::exchange(result_.is_unlogged, false),
+            .host = client_host()};
 }
 
 } // namespace pg_ha::router

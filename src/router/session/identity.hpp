@@ -59,6 +59,9 @@ public:
     // Returns the client's application_name, if PostgreSQL reports it unchanged.
     [[nodiscard]] std::optional<std::string_view> plain_application_name() const;
 
+    // Sessions with the same key belong to one client: they have the same host, role and database.
+    [[nodiscard]] std::string client_key() const;
+
     // Logins with the same key are the same to PostgreSQL, apart from the password.
     [[nodiscard]] std::string login_key() const;
 
@@ -76,6 +79,8 @@ public:
     routing::PooledClient pooled_client(bool uses_unlogged_tables);
 
 private:
+    [[nodiscard]] std::string_view client_host() const;
+
     SessionOptions options_;
     std::string parameters_;
     std::optional<std::string> application_name_;

@@ -36,9 +36,17 @@ bool PoolClient::note_server() {
     needs_new_backend_ = false;
     if (is_elsewhere && core_.has_logged_in())
         replayer_.yield_next_request();
-    if (const routing::PinText &pin = routing::text_of(core_.pin()); is_elsewhere && core_.remembers_unlogged_tables())
-        core_.end(pin.code, cannot_move(pin.reason));
+    if (is_elsewhere)
+        lose_unlogged_tables();
     return core_.take_lost_backend() || is_elsewhere;
+}
+
+void PoolClient::lose_unlogged_tables() {
+    if (!core_.remembers_unlogged_tables() || core_.has_ended())
+        return;
+    const routing::PinText &pin = routing::text_of(core_.pin());
+    core_.note_lost_guard();
+    core_.end(pin.code, cannot_move(pin.reason));
 }
 
 std::uint64_t PoolClient::pinned_to() const {

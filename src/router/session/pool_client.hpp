@@ -22,6 +22,9 @@ public:
     // For each main backend that has logged in or is borrowed. Returns true if the session has moved.
     bool note_server();
 
+    // The session's last server is no longer the primary. It ends if it has used an unlogged table there.
+    void lose_unlogged_tables();
+
     // For a failed login or attach. Returns false if the rules of any session apply.
     bool survives(const Error &error, bool backend_was_logged_in);
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "recovery.hpp"
 
+#include "routing/decisions.hpp"
 #include "routing/encrypted_answer.hpp"
 
 namespace pg_ha::router {
@@ -23,6 +24,12 @@ Error unknown_effects() { return unknown_resolution("The transaction may have ha
 
 const routing::PinText &lost_locks() { return routing::text_of(routing::Pin::transaction_locks); }
 
+Error lost_guard_of_client() {
+    return {"57P01", "terminating connection because another session of the same client has lost a lock",
+            "A session with the same role, database and address has lost a lock or the rows of an unlogged table.",
+            "Reconnect, and take the lock again before you continue."};
+}
+
 Error cancellation() { return {"57014", "canceling statement due to user request"}; }
 
 } // namespace
@@ -36,6 +43,7 @@ Error cannot_move(std::string detail) {
 
 bool Recovery::takes_announced_loss(const routing::Unavailable &report) {
     ticket_ = report.ticket;
+    reclaim_timeout_ms_ = report.reclaim_timeout_ms;
     return report.ends_session || !core_.is(State::forwarding) || attempts_.interruptions < interruptions_max;
 }
 
@@ -58,7 +66,11 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
                                      (core_.options().read_only && loss == Loss::silent) ||
                                      (!conversation_.mobility().may_repeat && !has_only_waited);
     }
+    replayer_.note_last_locks();
     core_.close_main();
+    // No other session may be repeated while this one waits for its outcome.
+    if (core_.has_guard() && !has_ticket())
+        core_.note_lost_guard();
     const bool is_resolving = core_.is(State::resolving);
     const bool moves = has_ticket() ? core_.pin_of_router() == routing::Pin::none : core_.can_move();
     if (was_serving && core_.client_has_terminated() && !announced) {
@@ -68,33 +80,73 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
         const routing::Pin own = hidden != routing::Pin::none ? hidden : core_.pin();
         const routing::PinText &reason = routing::text_of(moves ? routing::Pin::protocol : own);
         const bool may_be_busy = !conversation_.requests().is_tracked();
-        core_.end(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
+        end_after_loss(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
     } else if (was_serving && !is_resolving && core_.in_transaction() && lost.reports().external_effects) {
-        core_.end("outcome_unknown", unknown_effects());
+        end_after_loss("outcome_unknown", unknown_effects());
     } else if (conversation_.holds_transaction_locks() && !has_ticket() && !is_resolving) {
         // Other connections may be working under these locks. A request first needs its outcome, in resolve().
         core_.end(lost_locks().code, cannot_move(lost_locks().reason));
+    } else if (ends_with_client_ && !is_resolving) {
+        end_after_loss(routing::text_of_lost_guard.code, lost_guard_of_client());
     } else if (!core_.is_for_reader()) {
         replayer_.yield_next_request();
         if (replayer_.has_replay())
-            give_up_replay(replayer_.note_lost_backend(has_crashed));
-        else
-            replayer_.prepare(core_.can_move() && !has_ticket(), 0);
-        // A request first needs its outcome, and a ticket may carry the transaction.
-        if (!is_resolving && !has_ticket() && has_lost_transaction())
-            disconnect_if_wanted();
+            return give_up_replay(replayer_.note_lost_backend(has_crashed));
+        awaits_request_ = !has_ticket() && replayer_.depends_on_next_request();
+        if (!awaits_request_)
+            settle_transaction();
     }
 }
 
-// Returns true if the session has ended. The caller knows that no unanswered request has committed.
-bool Recovery::disconnect_if_wanted() {
-    if (conversation_.mobility().ends_with_transaction && !core_.has_ended())
-        core_.end("transaction_lost",
-                  Error{"57P01",
-                        std::string("terminating connection: ") + routing::text_of_loss(has_left_standby_).message,
-                        routing::text_of(conversation_.transcript().obstacle()).detail,
-                        "Reconnect, and retry the transaction."});
-    return core_.has_ended();
+void Recovery::settle_transaction() {
+    awaits_request_ = false;
+    replayer_.prepare(core_.can_move() && !has_ticket(), 0);
+    // A request first needs its outcome, and a ticket may carry the transaction.
+    if (!core_.is(State::resolving) && !has_ticket() && has_lost_transaction())
+        lose_transaction();
+}
+
+bool Recovery::note_lost_guard_of_client() {
+    const bool is_new = !ends_with_client_ && !last_error_;
+    ends_with_client_ = true;
+    core_.note_lost_guard(true);
+    return is_new;
+}
+
+void Recovery::take_next_request() {
+    if (last_error_ && conversation_.is_busy())
+        core_.end(*last_error_);
+    else if (awaits_request_ && core_.has_request() && !core_.has_ended())
+        settle_transaction();
+}
+
+// Returns true if the session ends. The caller knows that no unanswered request has committed.
+bool Recovery::lose_transaction() {
+    if (core_.has_ended() || last_error_)
+        return true;
+    core_.note_lost_transaction(routing::text_of_lost_transaction.code);
+    if (!conversation_.mobility().ends_with_transaction)
+        return false;
+    end_after_loss(
+        routing::text_of_lost_transaction.code,
+        Error{"57P01", std::string("terminating connection: ") + routing::text_of_loss(has_left_standby_).message,
+              routing::text_of(conversation_.transcript().obstacle()).detail, "Reconnect, and retry the transaction."});
+    return true;
+}
+
+// A driver whose connection closes between two statements may reconnect, and commit the rest of the transaction alone.
+// So the error answers the next request, unless the client must hear at once of a lost lock or LISTEN.
+void Recovery::end_after_loss(const char *reason, const std::optional<Error> &error) {
+    const bool is_urgent = conversation_.holds_transaction_locks() || core_.has_pin(routing::pins_of_ticket);
+    if (!error || is_urgent || !core_.in_transaction() || conversation_.is_busy())
+        return core_.end(reason, error);
+    core_.count_end(reason);
+    last_error_ = std::make_unique<Error>(*error);
+    awaits_request_ = false;
+    replayer_.discard();
+    core_.close_main();
+    core_.second().log_out();
+    core_.enter(State::detached);
 }
 
 void Recovery::take_over_from_reader(std::int64_t start_time) {
@@ -155,6 +207,8 @@ void Recovery::resolve(const routing::Outcome &outcome) {
         take_verdict(outcome, *unresolved);
     if (core_.has_ended())
         return;
+    if (ends_with_client_)
+        return core_.end(routing::text_of_lost_guard.code, lost_guard_of_client());
     // The router could not fail a request of a transaction that the backend continues.
     const bool can_continue =
         conversation_.holds_transaction_locks() && !attempts_.cancelled && conversation_.can_resend();
@@ -163,7 +217,7 @@ void Recovery::resolve(const routing::Outcome &outcome) {
         return core_.end(lost_locks().code, cannot_move(lost_locks().reason));
     if (outcome.continues_transaction)
         core_.attach(core_.main(), replayer_.state(), {.continues_block = true, .pin = core_.pin_of_router()});
-    else if (has_lost_transaction() && disconnect_if_wanted())
+    else if (has_lost_transaction() && lose_transaction())
         return;
     if (!was_resolving || !conversation_.is_busy())
         return;
@@ -219,7 +273,7 @@ void Recovery::repeat_or_fail() {
     if (!conversation_.can_fail())
         return core_.end("not_repeatable", cannot_move("Its requests were rolled back, and cannot be sent again."));
     interrupted["failed"]++;
-    if (disconnect_if_wanted())
+    if (lose_transaction())
         return;
     const routing::LossText text = routing::text_of_loss(has_left_standby_);
     conversation_.fail(
@@ -248,7 +302,7 @@ void Recovery::give_up_replay(Replayer::Failure failure) {
         has_left_standby_ = has_failed_read_ = true;
     const bool had_begun_answer = replayer_.give_up(*failure);
     core_.close_main();
-    if (core_.in_transaction() && !core_.is(State::resolving) && disconnect_if_wanted())
+    if (core_.in_transaction() && !core_.is(State::resolving) && lose_transaction())
         return;
     if (had_begun_answer && !(attempts_.cancelled && conversation_.can_fail()))
         repeat_or_fail();

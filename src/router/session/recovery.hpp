@@ -4,7 +4,8 @@
 // as a table.
 //
 // It must never send a request again that may have committed, and never report an error for one that has. Where the
-// outcome is unknown, it ends the session without a message. A session never outlives a lock that it has lost.
+// outcome is unknown, it ends the session without a message. A session never outlives a lock that it or another session
+// of its client has lost.
 #pragma once
 
 #include "replayer.hpp"
@@ -29,6 +30,17 @@ public:
     // For a session that has logged in.
     void lose_main(Loss loss, std::optional<routing::Unavailable> announced);
 
+    // Another session of the same client has lost its guard. Returns false if this one is ending for that already.
+    bool note_lost_guard_of_client();
+
+    // Before each step of the session. It acts on a request that has arrived since the loss.
+    void take_next_request();
+
+    // True just after the loss of an idle client's transaction, which a request that is on its way can still finish.
+    // The caller soon calls settle_transaction(), which replays the transaction or gives it up.
+    [[nodiscard]] bool awaits_request() const { return awaits_request_; }
+    void settle_transaction();
+
     // Both concern the next backend. A transaction is not lost while it continues on a standby, or can be replayed.
     [[nodiscard]] routing::Resume resume_request(bool is_main) const;
     [[nodiscard]] bool has_lost_transaction() const;
@@ -39,6 +51,11 @@ public:
     // True while the session must reclaim its advisory locks or LISTEN, in the login of a new backend.
     [[nodiscard]] bool has_ticket() const { return !ticket_.empty(); }
     void backend_logged_in() { release(ticket_); }
+
+    // Returns how long the next primary is certain to reserve the ticket's locks, or 0.
+    [[nodiscard]] std::uint32_t reclaim_timeout_ms() const {
+        return has_ticket() && core_.has_guard() ? reclaim_timeout_ms_ : 0;
+    }
 
     // The client has received all that it waits for.
     void note_answer(Place place);
@@ -68,7 +85,8 @@ private:
     bool takes_commit(const routing::Outcome &outcome, const Unresolved &unresolved);
     void take_verdict(const routing::Outcome &outcome, const Unresolved &unresolved);
     void repeat_or_fail();
-    bool disconnect_if_wanted();
+    bool lose_transaction();
+    void end_after_loss(const char *reason, const std::optional<Error> &error);
 
     SessionCore &core_;
     Conversation &conversation_ = core_.conversation();
@@ -77,6 +95,13 @@ private:
 
     // From routing::Unavailable, until the next backend has logged in.
     std::string ticket_;
+    std::uint32_t reclaim_timeout_ms_ = 0;
+
+    // The session has no backend any more, and ends with this error at its next request.
+    std::unique_ptr<Error> last_error_;
+
+    bool awaits_request_ = false;
+    bool ends_with_client_ = false;
 
     // The open transaction was lost because it could not leave its standby.
     bool has_left_standby_ = false;

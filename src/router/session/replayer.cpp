@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "replayer.hpp"
 
+#include "request_shape.hpp"
+
+#include <algorithm>
+
 namespace pg_ha::router {
 
 namespace {
@@ -12,10 +16,42 @@ constexpr int replay_losses_max = 3;
 
 } // namespace
 
+// ---- pg_ha.replay_transactions = finish ----
+
+// In a pool, the session's own last commit may be later than all that the backend knows of.
+void Replayer::note_last_locks() {
+    if (!replay_ && core_.main().is_logged_in())
+        locked_at_ = std::max(core_.main().search_from(), core_.conversation().position(), routing::is_before);
+}
+
+bool Replayer::only_finishes() const {
+    return !core_.conversation().mobility().may_replay && !transcript_.is_of_standby();
+}
+
+bool Replayer::only_finishes_work() const {
+    return !replay_ && only_finishes() && transcript_.can_replay() && transcript_.work() != Transcript::Work::none;
+}
+
+// Such a client does nothing else under its transaction's locks. A loader that got an error instead might reconnect and
+// send only the rest. A replay is correct whatever the request is, so a wrong guess does no harm.
+bool Replayer::is_client_finishing() const {
+    const Conversation &conversation = core_.conversation();
+    return std::ranges::any_of(conversation.requests().queue(), [&](const Request &request) {
+        const RequestShape shape = shape_of(request, conversation.state().statements);
+        return shape.last_begins_with("commit") || shape.last_begins_with("end") ||
+               (transcript_.work() == Transcript::Work::inserts && shape.last_begins_with("insert"));
+    });
+}
+
+// ---- the replay ----
+
 void Replayer::prepare(bool can_move, std::int64_t start_time) {
     const Conversation &conversation = core_.conversation();
     if (!core_.in_transaction() || replay_)
         return;
+    if (only_finishes() && (!conversation.can_resend() || (only_finishes_work() && !is_client_finishing())))
+        return transcript_.clear();
+    const bool checks_locks = only_finishes_work() && !core_.options().read_only;
     if (!conversation.can_resend() && !conversation.can_continue_answer())
         transcript_.give_up(ReplayObstacle::protocol);
     // A failed replay closes its backend, which would lose the session's locks and channels.
@@ -28,7 +64,9 @@ void Replayer::prepare(bool can_move, std::int64_t start_time) {
         replay_->state_before = transcript_.state_before(conversation.state());
         replay_->unfinished = conversation.can_resend() ? "" : core_.first_request().bytes;
         replay_->start_time = start_time;
-        replay_->share.add(core_.counters().replay_totals.unfinished, transcript_.is_of_standby() ? 0 : 1);
+        replay_->locked_since = checks_locks ? locked_at_ : routing::Position();
+        const bool has_locks = !transcript_.is_of_standby() && transcript_.work() != Transcript::Work::none;
+        replay_->share.add(core_.counters().replay_totals.unfinished, has_locks ? 1 : 0);
         if (!core_.is(State::resolving))
             core_.enter(State::replaying);
     }
@@ -41,6 +79,8 @@ Replayer::Failure Replayer::start() {
         return std::nullopt;
     if (!backend.has(routing::replays) && !transcript_.is_of_standby())
         return ReplayObstacle::other;
+    if (replay_->locked_since.timeline != 0 && !backend.has(routing::finishes_transactions))
+        return ReplayObstacle::other;
     // A further Attach would withdraw the plan.
     if (replay_->attempt.stage == Stage::unstarted) {
         replay_->attempt.stage = Stage::has_plan;
@@ -50,7 +90,8 @@ Replayer::Failure Replayer::start() {
                          {.needs_unnamed = transcript_.needs_unnamed_statement(),
                           .pin = core_.pin_of_router(),
                           .start_time = std::exchange(replay_->start_time, 0),
-                          .replay = {static_cast<std::uint32_t>(requests), keys}}))
+                          .replay = {static_cast<std::uint32_t>(requests), keys},
+                          .locked_since = replay_->locked_since}))
             return std::nullopt;
     }
     replay_->attempt.stage = Stage::running;
@@ -148,7 +189,7 @@ void Replayer::count_unprotected() {
     if (core_.in_transaction() && core_.conversation().mobility().pin != routing::Pin::none)
         transcript_.give_up(ReplayObstacle::pinned);
     if (const ReplayObstacle obstacle = transcript_.take_new_obstacle();
-        obstacle != ReplayObstacle::none && !transcript_.is_of_standby())
+        obstacle != ReplayObstacle::none && !transcript_.is_of_standby() && !only_finishes())
         core_.counters().unprotected_transactions[routing::text_of(obstacle).code]++;
 }
 

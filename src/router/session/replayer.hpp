@@ -16,6 +16,12 @@ public:
 
     explicit Replayer(SessionCore &core) : core_(core) {}
 
+    // The backend that has the transaction is about to be closed.
+    void note_last_locks();
+
+    // True if only the client's next request can show whether the transaction is replayed.
+    [[nodiscard]] bool depends_on_next_request() const { return only_finishes_work() && !core_.has_request(); }
+
     // The backend that had the transaction is gone. `start_time` is that of a transaction on a standby.
     void prepare(bool can_move, std::int64_t start_time);
 
@@ -72,10 +78,14 @@ private:
         std::int64_t start_time = 0;
         int losses = 0;
         bool keeps_keys = false;
+        routing::Position locked_since{}; // see routing::Attach
         Attempt attempt;
         ShareOfTotal share;
     };
 
+    [[nodiscard]] bool only_finishes() const;
+    [[nodiscard]] bool only_finishes_work() const;
+    [[nodiscard]] bool is_client_finishing() const;
     Failure compare(const Piece &piece);
     Failure differs(bool follows_keys);
     Failure finish();
@@ -84,6 +94,9 @@ private:
     Transcript &transcript_ = core_.conversation().transcript();
     std::unique_ptr<Replay> replay_;
     Yield yield_ = Yield::no;
+
+    // The original transaction had all the locks of its answered requests when the WAL ended here.
+    routing::Position locked_at_;
 };
 
 } // namespace pg_ha::router

@@ -1,9 +1,16 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "request_shape.hpp"
 
+#include <boost/algorithm/string/predicate.hpp>
+
 #include <utility>
 
 namespace pg_ha::router {
+
+bool RequestShape::last_begins_with(std::string_view word) const {
+    return boost::istarts_with(last_text.substr(std::min(last_text.find_first_not_of(" \t\r\n"), last_text.size())),
+                               word);
+}
 
 RequestShape shape_of(const Request &request, const Statements &statements) {
     RequestShape shape;
@@ -22,10 +29,15 @@ RequestShape shape_of(const Request &request, const Statements &statements) {
         if (piece->type == 'Q' || piece->type == 'P') {
             add_to_key(piece->bytes);
             has_parse = true;
+            if (piece->type == 'P')
+                take_string(body); // the name
+            shape.last_text = body;
         } else if (piece->type == 'B' && !std::exchange(has_parse, false)) {
             take_string(body); // the portal
-            if (const Statement *statement = statements.find(take_string(body)))
+            if (const Statement *statement = statements.find(take_string(body))) {
                 add_to_key(statement->message);
+                shape.last_text = statement->text();
+            }
         }
     }
     return shape;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What the types of a request's messages reveal. The SQL is only hashed, never read.
+// What the types of a request's messages reveal. The SQL is hashed, and never read beyond its first word.
 #pragma once
 
 #include "requests.hpp"
@@ -13,6 +13,10 @@ struct RequestShape {
     int statements_run = 0;
     bool has_flush = false;
     bool only_fetches = true; // from portals that exist
+    std::string_view last_text{};
+
+    // False if anything but white space precedes the word, so a caller must be right with either answer.
+    [[nodiscard]] bool last_begins_with(std::string_view word) const;
 };
 
 RequestShape shape_of(const Request &request, const Statements &statements);

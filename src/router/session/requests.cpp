@@ -25,14 +25,15 @@ void Requests::note_change(const Piece &piece) {
     if (piece.type == 'C') {
         change.concerns_statement = body.starts_with('S');
         body.remove_prefix(std::min<std::size_t>(1, body.size()));
-    } else if (piece.whole() && change_bytes_ < Statements::bytes_max) {
-        change.parse_message = piece.bytes;
     }
     change.parse_number = piece.type == 'P' ? queue_.back().replies_due : 0;
     change.name = take_string(body);
-    change_bytes_ += size_of(change);
+    std::size_t &total = total_of(change);
+    if (piece.type == 'P' && piece.whole() && total < Statements::bytes_max)
+        change.parse_message = piece.bytes;
+    total += size_of(change);
     queue_.back().changes.push_back(std::move(change));
-    if (change_bytes_ > 2 * Statements::bytes_max)
+    if (total > 2 * Statements::bytes_max)
         lose_track();
 }
 
@@ -92,7 +93,7 @@ void Requests::discard_bytes(Request &request) {
 void Requests::release_request(Request &request) {
     discard_bytes(request);
     for (const StatementChange &change : request.changes)
-        change_bytes_ -= size_of(change);
+        total_of(change) -= size_of(change);
 }
 
 void Requests::answered() {
@@ -160,7 +161,7 @@ std::optional<StatementChange> Requests::confirm_change() {
         return std::nullopt;
     StatementChange change = std::move(queue_.front().changes.front());
     queue_.front().changes.pop_front();
-    change_bytes_ -= size_of(change);
+    total_of(change) -= size_of(change);
     return change;
 }
 
@@ -172,7 +173,8 @@ void Requests::forget_answered_start() {
 
 void Requests::lose_track() {
     queue_.clear();
-    kept_bytes_ = change_bytes_ = 0;
+    kept_bytes_ = 0;
+    change_bytes_ = {};
     copying_in_ = tracked_ = false;
 }
 

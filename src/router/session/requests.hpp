@@ -7,6 +7,7 @@
 
 #include "router/protocol/wire.hpp"
 
+#include <array>
 #include <deque>
 #include <list>
 
@@ -68,13 +69,14 @@ public:
 private:
     void begin_message(const Piece &piece);
     void note_change(const Piece &piece);
+    std::size_t &total_of(const StatementChange &change) { return change_bytes_[change.name.empty() ? 1 : 0]; }
     void discard_bytes(Request &request);
     void skip_to_sync();
     void release_request(Request &request);
 
     std::deque<Request> queue_;
     std::size_t kept_bytes_ = 0;
-    std::size_t change_bytes_ = 0;
+    std::array<std::size_t, 2> change_bytes_{}; // of the changes with a name, and of the others
     std::uint32_t spare_readies_ = 0;
     bool copying_in_ = false;
     bool tracked_ = true;

@@ -382,6 +382,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
 
 // Runs after each event.
 void Session::advance() {
+    recovery_.take_next_request();
     if (is_leaving_)
         change_to_successor();
     if (core_.is_for_reader())
@@ -520,6 +521,12 @@ void Session::stop_waiting_for_wal() {
 
 // ---- transaction replay ----
 
+void Session::settle_transaction() {
+    if (recovery_.awaits_request() && !core_.has_ended())
+        recovery_.settle_transaction();
+    advance();
+}
+
 // Replays take their locks in another order than the originals. The holder of a lock may thus be waiting for this
 // client inside the application, where PostgreSQL finds no deadlock.
 void Session::time_out_replay() {
@@ -564,6 +571,15 @@ void Session::time_out_idle() {
 
 void Session::end_between_transactions(const Error &error) {
     pending_end_ = std::make_unique<Error>(error);
+    advance();
+}
+
+void Session::end_with_client() {
+    if (!core_.has_logged_in() || core_.has_ended() || core_.options().read_only ||
+        is_injected(InjectedBug::other_sessions_spared))
+        return;
+    if (recovery_.note_lost_guard_of_client() && !core_.is(State::resolving))
+        lose_main(Loss::silent);
     advance();
 }
 

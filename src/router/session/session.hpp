@@ -29,6 +29,7 @@ public:
 
     std::string &to_client() { return conversation_.to_client(); }
     SessionCore::Answered take_answered() { return core_.take_answered(); }
+    SessionCore::Losses take_losses() { return core_.take_losses(); }
     void from_client(std::string_view bytes);
     [[nodiscard]] bool takes_client_data() const;
 
@@ -87,6 +88,9 @@ public:
 
     // ---- transaction replay ----
 
+    // See Recovery::awaits_request().
+    void settle_transaction();
+
     // True while a request waits for the session's own replay. After --wait-timeout, the caller ends that replay.
     [[nodiscard]] bool waits_for_own_replay() const { return replayer_.is_running() && core_.has_request(); }
     void time_out_replay();
@@ -106,6 +110,9 @@ public:
 
     // It spares a session while that may hold session-level locks.
     void end_between_transactions(const Error &error);
+
+    // Another session of the same client has lost its guard. A request first gets its outcome, and is not repeated.
+    void end_with_client();
 
     // The client gets no error while one of its requests could commit.
     void end_now(const std::optional<Error> &error);

@@ -70,8 +70,30 @@ void SessionCore::end(const std::optional<Error> &error) {
 }
 
 void SessionCore::end(const char *reason, const std::optional<Error> &error) {
-    (has_logged_in_ ? counters_.sessions_ended : counters_.refused)[reason]++;
+    count_end(reason);
     end(error);
+}
+
+void SessionCore::count_end(const char *reason) {
+    (has_logged_in_ ? counters_.sessions_ended : counters_.refused)[reason]++;
+    if (in_transaction() || is(State::resolving))
+        note_lost_transaction(reason);
+    if (has_guard())
+        note_lost_guard();
+}
+
+void SessionCore::note_lost_guard(bool is_covered) {
+    losses_.guard = losses_.guard || !(has_reported_guard_ || is_covered || options().read_only);
+    has_reported_guard_ = true;
+}
+
+void SessionCore::note_lost_transaction(const char *reason) {
+    if (has_counted_transaction_)
+        return;
+    has_counted_transaction_ = in_transaction();
+    losses_.transaction = reason;
+    losses_.outcome = is(State::resolving) && !options().read_only ? "unknown" : "rolled_back";
+    counters_.lost_transactions[losses_.outcome]++;
 }
 
 // ---- the backends ----
@@ -169,6 +191,8 @@ const char *SessionCore::reason_to_keep() const {
 void SessionCore::note_answer(Place place) {
     answered_.requests++;
     answered_.transactions += in_transaction() ? 0 : 1;
+    has_counted_transaction_ = has_counted_transaction_ && in_transaction();
+    has_reported_guard_ = false;
     backend(place).note_answered(conversation_.state());
     if (place != main_)
         return require(second().reports().reached);
@@ -191,6 +215,15 @@ routing::Pin SessionCore::pin() const {
     if (remembers_unlogged_tables_)
         return routing::Pin::unlogged_tables;
     return conversation_.mobility().pin != routing::Pin::none ? conversation_.mobility().pin : pin_of_router();
+}
+
+bool SessionCore::has_pin(routing::PinSet pins) const {
+    const routing::Mobility &mobility = conversation_.mobility();
+    return ((bit_of(mobility.pin) | bit_of(mobility.hidden_pin) | mobility.later_pins) & pins) != 0;
+}
+
+bool SessionCore::has_guard() const {
+    return conversation_.holds_transaction_locks() || (has_pin(routing::guarding_pins) && !remembers_unlogged_tables_);
 }
 
 routing::Position SessionCore::position() const {

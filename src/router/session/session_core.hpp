@@ -77,9 +77,23 @@ public:
     [[nodiscard]] bool has_logged_in() const { return has_logged_in_; }
     [[nodiscard]] const std::optional<Unresolved> &unresolved() const { return unresolved_; }
 
-    // The second form counts the session under a reason of the metrics.
+    // The second form counts the session under a reason of the metrics, as count_end() does.
     void end(const std::optional<Error> &error);
     void end(const char *reason, const std::optional<Error> &error);
+    void count_end(const char *reason);
+
+    // What the session has lost, for the log and for its client's other sessions.
+    struct Losses {
+        const char *transaction = nullptr; // the reason
+        const char *outcome = nullptr;
+        bool guard = false;
+    };
+    Losses take_losses() { return std::exchange(losses_, {}); }
+    void note_lost_transaction(const char *reason);
+
+    // A loss is reported once, because the client may soon have new sessions that have taken the lock again. It is not
+    // reported at all if another session's report has covered it.
+    void note_lost_guard(bool is_covered = false);
 
     void note_terminate() { client_end_ = ClientEnd::terminated; }
     void note_disconnect() { client_end_ = client_has_terminated() ? ClientEnd::left : ClientEnd::gave_up; }
@@ -160,6 +174,12 @@ public:
     [[nodiscard]] routing::Pin pin_of_router() const;
     [[nodiscard]] bool can_move() const { return has_logged_in_ && pin() == routing::Pin::none; }
 
+    // True if the session has one of these pins, even behind another.
+    [[nodiscard]] bool has_pin(routing::PinSet pins) const;
+
+    // True if the session's backend has a lock or an unlogged table, on which the client's other sessions may rely.
+    [[nodiscard]] bool has_guard() const;
+
     // True if the session used an unlogged table on a pooled backend that it has given back since.
     [[nodiscard]] bool remembers_unlogged_tables() const { return remembers_unlogged_tables_; }
 
@@ -190,6 +210,9 @@ private:
     Place main_ = 0;
     routing::Position required_;
     Answered answered_;
+    Losses losses_;
+    bool has_counted_transaction_ = false; // the open one, as lost
+    bool has_reported_guard_ = false;
 };
 
 } // namespace pg_ha::router

@@ -10,6 +10,17 @@ namespace {
 // A first statement with a longer answer is no BEGIN, so it is not worth a hash.
 constexpr std::size_t first_answer_bytes_max = 4096;
 
+Transcript::Work work_of(const Piece &piece) {
+    using Work = Transcript::Work;
+    if (piece.type != 'C')
+        return piece.type == 'D' || piece.type == 'E' || piece.type == 'V' ? Work::any : Work::none;
+    std::string_view body = piece.body();
+    const std::string_view tag = take_string(body);
+    if (tag == "BEGIN" || tag == "START TRANSACTION" || tag == "SET")
+        return Work::none;
+    return tag.starts_with("INSERT ") ? Work::inserts : Work::any;
+}
+
 } // namespace
 
 void Transcript::begin(const Request &request, const SessionState &state, bool on_standby) {
@@ -50,7 +61,13 @@ void Transcript::add_to_total(std::size_t bytes) {
 void Transcript::take_answer(const Piece &piece, const Request &request) {
     if (!record_)
         return;
+    if (piece.type == 'D' || piece.type == 'd') {
+        if (piece.bytes.size() > record_->row_bytes_left)
+            return give_up(Obstacle::too_large);
+        record_->row_bytes_left -= piece.bytes.size();
+    }
     Step &current = record_->current;
+    current.work = std::max(current.work, work_of(piece));
     const bool begins_copy = piece.type == 'G' && !current.answer.has_copy();
     current.answer.add(piece);
     record_->has_tag = record_->has_tag || piece.type == 'C';
@@ -109,6 +126,7 @@ void Transcript::end_step(const Request &request, char status) {
     step.status = status;
     step.is_compared = record_->compares;
     step.follows_keys = !record_->keys.empty();
+    step.work = can_replay() ? std::max(step.work, work()) : step.work;
     record_->steps.push_back(std::move(step));
 }
 

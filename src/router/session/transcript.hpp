@@ -21,6 +21,9 @@ public:
     using Obstacle = routing::ReplayObstacle;
     static constexpr std::size_t bytes_max = std::size_t{1024} * 1024;
 
+    // What a transaction has done, by the command tags and rows that its client has received.
+    enum class Work : std::uint8_t { none, inserts, any };
+
     struct Step {
         std::string request{};
         AnswerDigest answer{};
@@ -31,12 +34,17 @@ public:
 
         // The transaction has generated keys by the end of this step.
         bool follows_keys = false;
+
+        Work work = Work::none; // up to the end of this step
     };
 
     explicit Transcript(ReplayTotals &totals) : totals_(totals) {}
 
     // Before the answer to a request outside a transaction block.
     void begin(const Request &request, const SessionState &state, bool on_standby);
+
+    // Gives up if the rows exceed this size. Their digest would slow down a client that has not asked for replay.
+    void limit_rows(std::size_t bytes) { record_->row_bytes_left = bytes; }
 
     // Both stop the recording.
     void clear();
@@ -82,6 +90,7 @@ public:
     // ---- these need can_replay() ----
 
     [[nodiscard]] const std::vector<Step> &steps() const { return record_->steps; }
+    [[nodiscard]] Work work() const { return steps().back().work; }
     [[nodiscard]] const AnswerDigest &unfinished_answer() const { return record_->current.answer; }
     [[nodiscard]] SessionState state_before(SessionState now) const;
     [[nodiscard]] bool needs_unnamed_statement() const { return record_->needs_unnamed; }
@@ -107,6 +116,7 @@ private:
 
         bool compares = true;
         std::size_t bytes = 0;
+        std::size_t row_bytes_left = SIZE_MAX;
         ShareOfTotal share;
     };
 

@@ -114,7 +114,7 @@ void Application::begin_round() {
     case Workload::migration:
         steps_.push_back({0, "ACQUIRE", "migration"});
         add_pause(200ms);
-        steps_.insert(steps_.end(), {{1, "connect"}, {1, "WRITE"}, {0, "RELEASE"}});
+        steps_.insert(steps_.end(), {{1, "connect"}, {1, "WRITE"}, {1, "check"}, {0, "RELEASE"}});
         add_pause(200ms);
         break;
     }
@@ -151,6 +151,10 @@ void Application::next_step() {
     const bool is_open = driver && driver->is_open();
     if (step.verb == "pause")
         return timer_.start(std::chrono::microseconds(std::stol(step.argument)), [this] { next_step(); });
+    if (step.verb == "check") {
+        driver->check_lock_of(*connections_[0]);
+        return step_done("");
+    }
     if (step.verb == "disconnect" || (step.verb == "connect" && is_open)) {
         if (step.verb == "disconnect")
             driver->disconnect(!network_.one_in(4));

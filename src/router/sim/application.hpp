@@ -39,7 +39,7 @@ public:
     std::map<std::size_t, std::unique_ptr<Driver>> &connections() { return connections_; }
 
 private:
-    // Its verb is a statement of the model, or one of "connect", "disconnect", "prepare", "pause" and "PING".
+    // Its verb is a statement of the model, or one of "connect", "disconnect", "prepare", "pause", "check" and "PING".
     struct Step {
         std::size_t connection;
         std::string verb;

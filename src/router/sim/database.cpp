@@ -38,7 +38,9 @@ void Database::start(Member &member) {
 }
 
 void Database::stop(Member &member, Stop how, Duration downtime) {
+    std::set<std::string> lock_owners;
     for (Process &process : member.processes) {
+        lock_owners.insert(process.lock_owner());
         if (how == Stop::switchover)
             process.announce_shutdown();
         else if (how == Stop::power_loss)
@@ -53,6 +55,8 @@ void Database::stop(Member &member, Stop how, Duration downtime) {
         primary = nullptr;
         std::erase_if(locks, [](const auto &lock) { return lock.second != nullptr; });
         wal.resize(confirmed + network.below(wal.size() - confirmed + 1));
+        for (const std::string &client : lock_owners)
+            lost_locks.emplace(client, LostLock{network.now(), wal.size()});
         election_timer_.start(network.up_to(how == Stop::switchover ? 100ms : 1000ms), [this] { elect(); });
     }
     send_statuses();

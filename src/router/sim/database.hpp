@@ -91,7 +91,15 @@ public:
     // The holders of locks on the primary, by name.
     std::map<std::string, Process *, std::less<>> locks{{std::string(blocked_lock), nullptr}};
 
+    // By client: when its session-level lock was lost with its primary, and the end of the WAL that has survived.
+    struct LostLock {
+        Time time;
+        std::size_t position;
+    };
+    std::map<std::string, LostLock> lost_locks;
+
     bool replays_transactions = network.one_in(2);
+    bool finishes_transactions = !replays_transactions && !network.one_in(3);
     bool stores_statements = !network.one_in(3); // release 1.3 does not
     std::uint32_t next_pid = 1000;
 

@@ -132,6 +132,7 @@ void Driver::take_message(const Piece &piece) {
         wire_->send(bytes);
     } else if (piece.type == 'K') {
         cancel_key_ = body;
+        logged_in_at_ = network_.now();
         network_.require(may_be_admitted_, "no client logs in with a wrong password");
         if (secret_version_ != site_.database.roles.at(login_.role).secret_version)
             secret_version_.reset();
@@ -176,6 +177,15 @@ void Driver::check_guard(const Request &request, char status) {
         guard_ = request.argument;
 }
 
+// A connection that logs in after the loss can write without the lock, as it could behind any proxy.
+void Driver::check_lock_of(const Driver &holder) const {
+    const auto loss = site_.database.lost_locks.find(holder.name_);
+    if (loss == site_.database.lost_locks.end() || loss->second.time < holder.locked_at_)
+        return;
+    network_.require(seen_ <= loss->second.position || logged_in_at_ >= loss->second.time,
+                     "no session writes after another session of its client has lost a lock");
+}
+
 void Driver::end_request(char status) {
     const Request request = std::move(requests_.front());
     requests_.pop_front();
@@ -183,6 +193,8 @@ void Driver::end_request(char status) {
     network_.require(!has_succeeded || request.text.empty() || !request.tag.empty(), "each answer is complete");
     if (request.text.starts_with("WRITE"))
         uncommitted_.push_back(request.argument);
+    if (has_succeeded && request.text.starts_with("ACQUIRE"))
+        locked_at_ = network_.now();
     if (has_succeeded && request.text.starts_with("SET"))
         setting_ = request.argument;
     if (!has_succeeded) {

@@ -63,6 +63,9 @@ public:
     // The version of its role's secret, if that has not changed during the login.
     [[nodiscard]] std::optional<std::size_t> secret_version() const { return secret_version_; }
 
+    // After a WRITE, which the application has sent under the session-level lock of its other connection.
+    void check_lock_of(const Driver &holder) const;
+
     // A backend that can serve this session has outlived a change of its role, so the session must continue.
     bool must_continue = false;
 
@@ -101,6 +104,8 @@ private:
     std::shared_ptr<Wire> cancel_wire_;
     Framer frames_;
     std::string cancel_key_;
+    Time logged_in_at_;
+    Time locked_at_; // of the last session-level lock
     bool has_cancelled_ = false;
 
     std::deque<Request> requests_;

@@ -29,6 +29,7 @@ enum class InjectedBug : std::uint8_t {
     own_backend_awaited,
     home_not_released,
     busy_lock_holder_spared,
+    other_sessions_spared,
     wrong_change_of_state,
 };
 
@@ -58,6 +59,7 @@ inline constexpr std::array injected_bugs{
     "a session waits for the place of a backend that only its next login would end",
     "a server still counts a session that has ended",
     "a session with a request in flight outlives its transaction's advisory lock",
+    "a session moves although another session of its client has lost a lock",
     "a session changes from `resolving` straight to `forwarding`",
 };
 #else

@@ -46,6 +46,11 @@ public:
     [[nodiscard]] bool is_pooled() const { return is_backend() && request_.pooled && !is_orphan_; }
     [[nodiscard]] const std::string &role_name() const { return role_name_; }
 
+    // Returns the client whose session-level lock it holds, unless a fault has separated it from its router.
+    [[nodiscard]] std::string lock_owner() const {
+        return session_lock_.empty() || is_orphan_ || wait_ == Wait::exit ? "" : owner_;
+    }
+
     // True while it works for a client that will not keep it.
     [[nodiscard]] bool is_busy_and_shared() const {
         return !was_kept_ && stage_ == Stage::ready && (status_ != 'I' || wait_ != Wait::none);

@@ -208,7 +208,8 @@ void Process::release_locks(bool also_of_session) {
 void Process::ready() {
     replay_guard_.end_request(status_ == 'I');
     if (const auto obstacle = replay_guard_.take_unreported();
-        obstacle != routing::ReplayObstacle::none && database_.replays_transactions)
+        obstacle != routing::ReplayObstacle::none &&
+        (database_.replays_transactions || database_.finishes_transactions))
         report(routing::NoReplay{obstacle});
     report_state();
     put_message(output_, 'Z', {&status_, 1});
@@ -238,6 +239,7 @@ void Process::report_state() {
     pins.found |= session_lock_.empty() ? 0 : bit_of(routing::Pin::advisory_locks);
     routing::Mobility mobility = pins.mobility(request_.pooled, routing::own_capabilities);
     mobility.may_replay = database_.replays_transactions;
+    mobility.may_finish = database_.finishes_transactions;
     mobility.ends_with_transaction = options_ == Database::options_that_disconnect;
     if (std::exchange(reported_mobility_, mobility) != mobility)
         report(mobility);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A model of PostgreSQL with pg_ha, as a session sees it. Its SQL is BEGIN, COMMIT, ROLLBACK and "WRITE <row>".
+// A model of PostgreSQL with pg_ha, as a session sees it. Its SQL is BEGIN, COMMIT, ROLLBACK, "WRITE <row>" and
+// "INSERT <row>".
 #pragma once
 
 #include "router/session/export.hpp"
@@ -53,6 +54,7 @@ struct Database {
     std::uint64_t server_start = 1;
     bool refuses_logins = false;
     bool replays = false;
+    bool finishes = false;    // pg_ha.replay_transactions = finish
     bool disconnects = false; // pg_ha.on_lost_transaction
 
     // "TAKE <name>" stores this value in a row, and returns that row. To blind the router's comparison, it can return
@@ -78,6 +80,7 @@ public:
     std::map<std::string, std::string> statements;
     std::uint32_t signature = 7;
     routing::Pin listed_pin = routing::Pin::none;
+    bool checks_locks = false;
 
     void receive(std::string_view bytes) {
         if (!std::exchange(started_, true))
@@ -146,7 +149,7 @@ private:
         lost_ = sql == "BEGIN" ? std::exchange(expects_lost_, false) : lost_;
         if (tag == "ROLLBACK")
             rows_.clear();
-        if (tag == "WRITE") {
+        if (tag == "WRITE" || tag == "INSERT") {
             rows_.push_back(sql);
             if (sql.back() % 2 == 0)
                 send('D', sql);
@@ -157,7 +160,7 @@ private:
         }
         if (status_ == 'I' && (simple || ends))
             commit(tag, simple);
-        send('C', zero_terminated(tag));
+        send('C', zero_terminated(tag == "INSERT" ? "INSERT 0 1" : tag));
         return true;
     }
 
@@ -210,6 +213,7 @@ private:
         messages_ = before_tail_ = 0;
         tail_.clear();
         listed_pin = given.pin;
+        checks_locks = given.locked_since.timeline != 0;
     }
 
     void greet(std::string_view encoded) {
@@ -228,8 +232,12 @@ private:
     }
 
     void finish_login() {
-        if (database_.replays || database_.disconnects)
-            report(routing::Mobility{.may_replay = database_.replays, .ends_with_transaction = database_.disconnects});
+        if (database_.finishes)
+            report(routing::Started{{.timeline = 1}});
+        if (database_.replays || database_.disconnects || database_.finishes)
+            report(routing::Mobility{.may_replay = database_.replays,
+                                     .ends_with_transaction = database_.disconnects,
+                                     .may_finish = database_.finishes});
         ready();
     }
 

@@ -42,7 +42,7 @@ void attach_session(const routing::Attach &attach) {
     restore_session_state(attach);
     ReportChangedGUCOptions();
     note_pin_of_router(attach.pin);
-    expect_replay(attach.replay);
+    expect_replay(attach.replay, attach.locked_since);
     replayed_start_time = attach.start_time;
     first_replayed_request = routed.ready_count + 1;
 }

@@ -13,6 +13,7 @@
 #include "routing/reservation_record.hpp"
 #include "session/reservation_gates.hpp"
 #include "shared/drain.hpp"
+#include "shared/guc.hpp"
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 #include "shared/wake_sources.hpp"
@@ -110,6 +111,7 @@ void send_ticket(std::string_view ticket) {
         ProcessNotifyInterrupt(false);
     }
     departure_report.ticket = ticket;
+    departure_report.reclaim_timeout_ms = guc_reclaim_timeout_ms;
     send_to_router(departure_report);
     pq_flush();
     wait_for_router_to_close();

@@ -4,6 +4,7 @@
 #include "routed/login/login.hpp"
 #include "routing/decisions.hpp"
 #include "shared/drain.hpp"
+#include "shared/guc.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
@@ -61,6 +62,29 @@ Datum router_address_of(const SessionSlot &slot) {
     return CStringGetTextDatum(pnstrdup(slot.router_address, sizeof(slot.router_address)));
 }
 
+// No drain waits for a transaction of this age.
+bool ends_with_transaction(SessionSlot &slot) {
+    const auto start = static_cast<TimestampTz>(pg_atomic_read_u64(&slot.transaction_start));
+    return slot.ends_with_transaction && !slot.read_only && start != 0 &&
+           TimestampDifferenceExceeds(start, GetCurrentTimestamp(), guc_drain_timeout_ms);
+}
+
+bool loses_guard(SessionSlot &slot) {
+    if (is_lock_holder(&slot))
+        return carry_obstacle_of(&slot, cluster_carries_transactions()) != CarryObstacle::none;
+    return slot.has_guarding_pin && (!can_depart(&slot) || ends_with_transaction(slot));
+}
+
+// The address of a pool's client without a backend is unknown here.
+bool ends_with_other_session(const SessionSlot &slot) {
+    return !slot.read_only && std::ranges::any_of(session_slots(), [&slot](SessionSlot &other) {
+        if (routed_pid_of(other) == 0 || other.read_only || other.login_role != slot.login_role ||
+            other.database != slot.database || strcmp(other.router_address, slot.router_address) != 0)
+            return false;
+        return pinned_clients_of(&other) > 0 || (other.client_host == slot.client_host && loses_guard(other));
+    });
+}
+
 void put_lock_holder(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid) {
     const routing::PinText &text = routing::text_of(routing::Pin::transaction_locks);
     const CarryObstacle obstacle = carry_obstacle_of(&slot, cluster_carries_transactions());
@@ -71,9 +95,13 @@ void put_lock_holder(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid)
     const char *reason = is_carried ? text.reason
                                     : psprintf("%s A switchover cannot carry them: %s.%s", text.reason,
                                                describe_obstacle(obstacle), outcome);
-    Datum values[] = {UInt32GetDatum(pid),     router_address_of(slot),        BoolGetDatum(slot.read_only),
-                      BoolGetDatum(false),     CStringGetTextDatum(text.code), CStringGetTextDatum(reason),
-                      BoolGetDatum(is_carried)};
+    Datum values[] = {UInt32GetDatum(pid),
+                      router_address_of(slot),
+                      BoolGetDatum(slot.read_only),
+                      BoolGetDatum(false),
+                      CStringGetTextDatum(text.code),
+                      CStringGetTextDatum(reason),
+                      BoolGetDatum(is_carried && !ends_with_other_session(slot))};
     put_slot_row<pool_columns>(result, values, false);
 }
 
@@ -113,14 +141,16 @@ void put_routed_session(const ReturnSetInfo *result, SessionSlot &slot, uint32 p
     if (pin == routing::Pin::none && !login_is_repeatable(slot))
         pin = routing::Pin::login;
     const bool can_move = pin == routing::Pin::none;
-    Datum values[] = {UInt32GetDatum(pid),
-                      router_address_of(slot),
-                      BoolGetDatum(slot.read_only),
-                      BoolGetDatum(can_move),
-                      CStringGetTextDatum(routing::text_of(pin).code),
-                      CStringGetTextDatum(routing::text_of(pin).reason),
-                      BoolGetDatum(can_move || (can_depart(&slot) && login_is_repeatable(slot)))};
-    put_slot_row<pool_columns>(result, values, can_move);
+    const bool is_carried = can_move || (can_depart(&slot) && login_is_repeatable(slot));
+    const routing::PinText *loss = !is_carried                     ? &routing::text_of(pin)
+                                   : ends_with_transaction(slot)   ? &routing::text_of_lost_transaction
+                                   : ends_with_other_session(slot) ? &routing::text_of_lost_guard
+                                                                   : nullptr;
+    const routing::PinText &text = loss != nullptr ? *loss : routing::text_of(pin);
+    Datum values[] = {UInt32GetDatum(pid),          router_address_of(slot),        BoolGetDatum(slot.read_only),
+                      BoolGetDatum(can_move),       CStringGetTextDatum(text.code), CStringGetTextDatum(text.reason),
+                      BoolGetDatum(loss == nullptr)};
+    put_slot_row<pool_columns>(result, values, can_move && loss == nullptr);
 }
 
 void put_pool(const ReturnSetInfo *result, SessionSlot &slot, uint32 /*pid*/) {

@@ -71,9 +71,9 @@ bool guc_end_lock_holders = false;
 int guc_slot_copy_timeout_ms = 0;
 bool guc_refuse_slot_loss = false;
 bool guc_repeat_requests = true;
-int guc_on_lost_transaction = lost_transaction_error_only;
+int guc_on_lost_transaction = lost_transaction_disconnect;
 bool guc_reuse_plans = true;
-int guc_replay_transactions = replay_off;
+int guc_replay_transactions = replay_finish;
 int guc_key_lifetime_s = 0;
 char *guc_repeatable_libraries = nullptr;
 char *guc_hook_command = nullptr;
@@ -96,6 +96,7 @@ constexpr config_enum_entry on_lost_transaction_values[] = {
 
 constexpr config_enum_entry replay_transactions_values[] = {
     {"off", replay_off, false},
+    {"finish", replay_finish, false},
     {"on", replay_on, false},
     {"keep_keys", replay_keep_keys, false},
     {"false", replay_off, true},
@@ -398,14 +399,15 @@ void define_routing() {
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.on_lost_transaction", "Sets what a routed session gets if a change of primary has rolled back its transaction.",
-                             "With error, it gets SQLSTATE 40001 and continues. With disconnect, it ends, as a direct session does.",
-                             &guc_on_lost_transaction, lost_transaction_error_only, on_lost_transaction_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+                             "With disconnect, it ends at its next request. With error, it gets SQLSTATE 40001 and continues.",
+                             &guc_on_lost_transaction, lost_transaction_disconnect, on_lost_transaction_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.reuse_plans", "Lets a backend of pg_ha_router reuse the plans of unnamed statements.",
                              "It applies only to plans that cannot depend on the values of the parameters.", &guc_reuse_plans, true, PGC_USERSET, 0,
                              nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.replay_transactions", "Lets pg_ha_router run an open transaction again after a failover.",
-                             "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.", &guc_replay_transactions,
-                             replay_off, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+                             "With finish, that covers only a transaction that has just begun, or whose client waits for its commit or inserts. "
+                             "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.",
+                             &guc_replay_transactions, replay_finish, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.key_lifetime", "Sets how long a transaction replay can keep a generated key.",
                             "The time counts from the request that has generated the key.", &guc_key_lifetime_s,
                             30, 1, 3600, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);

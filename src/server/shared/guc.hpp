@@ -69,6 +69,7 @@ enum WebhookEvents { webhook_events_important,
                      webhook_events_all };
 extern int guc_webhook_events; // sighup; WebhookEvents
 enum ReplayTransactions { replay_off,
+                          replay_finish,
                           replay_on,
                           replay_keep_keys };
 extern int guc_replay_transactions; // user; ReplayTransactions

@@ -70,6 +70,11 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     volatile routing::Pin hidden_pin; // as in routing::Mobility, or the router's
     char router_address[48];
 
+    // A hash of routing::Request::client_host, and what a switchover would do, as of the end of the last request.
+    volatile uint64 client_host;
+    volatile bool has_guarding_pin;
+    volatile bool ends_with_transaction;
+
     // The routed backend that routing::Untracked has named. Writer: its router's status connection.
     pg_atomic_uint32 untracked_pid;
 

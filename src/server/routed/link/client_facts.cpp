@@ -163,6 +163,7 @@ void substitute_sslinfo(FmgrInfo *function) {
 
 void publish_client_facts(SessionSlot *slot) {
     memcpy(slot->cancel_tail, client_cancel_tail, sizeof(client_cancel_tail));
+    slot->client_host = hash_of_text(routed.request.client_host, 0);
     const bool is_known = routed.proven && (!routed.request.client_uses_tls || client_tls.ssl_version[0] != '\0');
     if (!is_known)
         return;
@@ -179,6 +180,7 @@ bool has_cancel_tail_of(const SessionSlot &slot) {
 
 void change_client(const routing::PooledClient &client) {
     change_cancel_key(client);
+    own_session_slot()->client_host = hash_of_text(client.host, 0);
     if (routed.proven)
         take_client_address(client.address, client.port);
     if (client.has_application_name)

@@ -2,6 +2,7 @@
 #include "lost_transaction.hpp"
 
 #include "link.hpp"
+#include "shared/guc.hpp"
 
 namespace pg_ha {
 
@@ -30,8 +31,12 @@ void lost_transaction_at_ready(bool idle) {
 bool transaction_is_lost() { return lost_transaction == LostTransaction::open; }
 
 [[gnu::hot]] void fail_if_transaction_is_lost() {
-    if (transaction_is_lost())
-        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("%s", loss_text.message)));
+    if (!transaction_is_lost())
+        return;
+    // A router of release 1.6 leaves this to the backend. A later one has ended the session itself.
+    if (guc_on_lost_transaction == lost_transaction_disconnect && !routed.has(routing::finishes_transactions))
+        ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", loss_text.message)));
+    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("%s", loss_text.message)));
 }
 
 void mark_open_transaction_lost(routing::ReplayObstacle obstacle) {

@@ -143,6 +143,8 @@ void take_session_slot(std::string_view backend_key) {
     pg_atomic_write_u32(&slot->cancel_is_pending, 0);
     slot->is_pooled = routed.is_pooled();
     slot->is_kept = false;
+    slot->has_guarding_pin = false;
+    slot->ends_with_transaction = false;
     slot->kept_for[0] = '\0';
     slot->hidden_pin = routing::Pin::none;
     pg_atomic_write_u32(&slot->signals_ended, pg_atomic_read_u32(&slot->signals_begun));

@@ -3,9 +3,12 @@
 
 #include "generated_keys.hpp"
 #include "kept_keys.hpp"
+#include "lock_conflicts.hpp"
 #include "read_digest.hpp"
 #include "routed/link/lost_transaction.hpp"
+#include "routed/link/positions.hpp"
 #include "routed/outcome/commit_marks.hpp"
+#include "routed/outcome/outcome_search.hpp"
 #include "routed/state/sequence_values.hpp"
 #include "routing/decisions.hpp"
 #include "session/statements.hpp"
@@ -18,6 +21,7 @@ namespace {
 using routing::ReplayObstacle;
 
 routing::ReplayGuard replay_guard;
+routing::Position original_locked_since;
 bool block_listens = false;
 
 // The router may ignore the report, so the transaction is lost here too.
@@ -27,6 +31,17 @@ bool fails_replay(ReplayObstacle obstacle) {
     send_to_router(routing::NoReplay{obstacle});
     mark_open_transaction_lost(obstacle);
     return true;
+}
+
+// The client may have computed its writes from anything that its locks protect, also outside the transaction. The
+// position is taken first, so that an error of the search fails the replay instead of repeating the search.
+ReplayObstacle check_locks_of_original() {
+    const routing::Position since = std::exchange(original_locked_since, {});
+    if (since.timeline == 0 || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
+        return ReplayObstacle::none;
+    const XLogRecPtr from = std::min<XLogRecPtr>(since.lsn, end_in_history(since, current_position()));
+    const bool may_conflict = from == InvalidXLogRecPtr || find_other_transactions(from).have_taken_own_locks;
+    return may_conflict ? ReplayObstacle::lock_conflict : ReplayObstacle::none;
 }
 
 // DDL and TRUNCATE take table locks that keep out readers and writers, and COPY TO reads without the executor.
@@ -41,8 +56,9 @@ bool has_unwatched_reads(const Node *statement) {
 
 } // namespace
 
-void expect_replay(const routing::ReplayPlan &plan) {
+void expect_replay(const routing::ReplayPlan &plan, const routing::Position &locked_since) {
     replay_guard.expect_replay(plan);
+    original_locked_since = locked_since;
     offer_kept_keys(plan.requests > 0 ? plan.keys : "");
 }
 
@@ -98,6 +114,8 @@ void check_commit_for_replay() {
 void report_for_replay(bool idle) {
     if (const uint32 left = replay_guard.requests_left(); left > 0 && !idle)
         (void)fails_replay(check_order_of_keys(left == 1));
+    if (replay_guard.requests_left() == 1 && !idle)
+        (void)fails_replay(check_locks_of_original());
     replay_guard.end_request(idle);
     if (replay_guard.requests_left() == 0)
         offer_kept_keys("");

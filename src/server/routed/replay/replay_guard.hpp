@@ -12,7 +12,7 @@ extern "C" {
 namespace pg_ha {
 
 // From each Attach.
-void expect_replay(const routing::ReplayPlan &plan);
+void expect_replay(const routing::ReplayPlan &plan, const routing::Position &locked_since);
 
 // These raise an error during a replay. The transaction is then lost, even if a function catches the error.
 void prevent_replay(routing::ReplayObstacle obstacle);

@@ -7,6 +7,10 @@
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
 
+extern "C" {
+#include "utils/snapmgr.h"
+}
+
 namespace pg_ha {
 
 namespace {
@@ -30,11 +34,12 @@ void publish_departure() {
 void report_mobility() {
     routing::Mobility now = session_pins.mobility(routed.is_pooled(), routed.capabilities);
     now.may_repeat = guc_repeat_requests;
-    now.ends_with_transaction = guc_on_lost_transaction == lost_transaction_disconnect;
+    now.ends_with_transaction =
+        guc_on_lost_transaction == lost_transaction_disconnect && routed.has(routing::finishes_transactions);
     now.idle_timeout_ms = IdleSessionTimeout;
     now.idle_in_transaction_timeout_ms = IdleInTransactionSessionTimeout;
     now.configuration = routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0;
-    now.may_replay = wants_replay();
+    (guc_replay_transactions == replay_finish ? now.may_finish : now.may_replay) = wants_replay();
     now.reuses_plans = guc_reuse_plans && routed.attaches();
     if (now == reported_mobility && routed.logged_in)
         return;
@@ -75,6 +80,7 @@ void note_pin_of_router(Pin pin) {
     own_session_slot()->pin = of_session != Pin::none && !router_counts ? of_session : of_transaction;
     own_session_slot()->hidden_pin = reported_mobility.hidden_pin != Pin::none ? reported_mobility.hidden_pin : pin;
     own_session_slot()->is_kept = is_kept;
+    own_session_slot()->has_guarding_pin = (session_pins.found & routing::guarding_pins) != 0 && !router_counts;
 }
 
 void report_pins(bool idle, bool fits_in_ticket) {
@@ -85,6 +91,11 @@ void report_pins(bool idle, bool fits_in_ticket) {
     state_fits_in_ticket = fits_in_ticket;
     publish_departure();
     report_mobility();
+    // A transaction that has run no query has only begun.
+    const routing::Mobility &now = reported_mobility;
+    const bool is_replayed = now.pin == Pin::none && (now.may_replay || (now.may_finish && !FirstSnapshotSet));
+    own_session_slot()->ends_with_transaction =
+        !idle && !is_replayed && guc_on_lost_transaction == lost_transaction_disconnect;
 }
 
 void reset_pins(const routing::PooledClient &next) {
