@@ -90,8 +90,9 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_http_port(own.http_port);
     if (own.requirements)
         out.set_requirements(*own.requirements);
-    if (!own.resources.empty())
-        out.mutable_resources()->Add(own.resources.codes.begin(), own.resources.codes.end());
+    // Unknown values at the end take no space.
+    const auto &codes = own.resources.codes;
+    out.mutable_resources()->Add(codes.begin(), std::find_if(codes.rbegin(), codes.rend(), std::identity()).base());
     out.set_resources_age_s(own.resources.age_s);
     for (const RequestDigest &digest : own.authorizations)
         out.add_authorizations(digest.data(), digest.size());
