@@ -84,7 +84,9 @@ is($idle{'a superuser with a suspended portal'}->request(parse('', 'TABLE t'),
 my $read = 'SELECT v FROM t WHERE id = 1';
 my $reader = session('direct', 'app', $read);
 my $stale_reader = session('direct', 'app', 'SET pg_ha.fence_reads = off', $read);
-my $movable = session('routed', 'app', $read, q{SET work_mem = '7MB'});
+# This session comes from an address of its own, because all sessions of a client that loses a lock end.
+my $movable = PgHaWire->new($address{routed}[1], user => 'app', from => PgHaWire::own_address())
+    ->must($read, q{SET work_mem = '7MB'});
 my %watching = map { $_ => session('direct', $_, 'TABLE ha_cluster') } qw(postgres probe);
 
 # -- the partition. The pings begin when the lease has ended, well before the fence wait is over.

@@ -85,6 +85,8 @@ my $on_rome = direct('rome');
     my @routed = map { routed() } 1 .. 8;
     is(scalar(grep { $_->member eq 'paris' } @routed), 4, 'half of the routed sessions are on paris');
     my ($idle, $busy) = (direct('paris'), direct('paris')->must('BEGIN', 'TABLE t'));
+    my ($endless, $report) = map { direct('paris')->must("BEGIN ISOLATION LEVEL $_", 'TABLE t') } 'READ COMMITTED',
+        'REPEATABLE READ';
     break_stream('paris', 'london');
     my $value = write_row();
     becomes(\&ways_to_paris, '', 'a standby without a stream takes no reads');
@@ -94,6 +96,8 @@ my $on_rome = direct('rome');
     like($idle->query('TABLE t'), qr/\AFATAL 57P01/, 'an open session ends instead of reading the old row');
     is($busy->query('TABLE t; COMMIT'), '0; SELECT 1; COMMIT; ready I', 'an open transaction finishes');
     like($busy->query('BEGIN'), qr/\AFATAL 57P01/, 'and its session ends at the next one');
+    becomes(sub { $endless->query('TABLE t') }, 'FATAL 57P01; closed', 'one that keeps taking snapshots does not last');
+    is($report->query('TABLE t; COMMIT'), '0; SELECT 1; COMMIT; ready I', 'one with a single snapshot does');
     is(direct('paris', $_)->member, 'paris', "$_ can still log in") for qw(watcher postgres);
     is(PgHaHttp::status($cluster, 'paris', $_), 200, "paris still passes $_") for qw(/health /liveness);
     configure('paris', 'pg_ha.replication_conninfo' => "'user=nobody'", 'pg_ha.max_read_age' => 0);

@@ -102,7 +102,7 @@ long end_waiting_commits() {
     const bool may_be_renewed = now - lease_missed_at < Min(fence_wait_ms(), renewal_ms) * UINT64CONST(1000000);
     for (uint32 i = 0; i < ProcGlobal->allProcCount; i++) {
         const volatile PGPROC *process = &ProcGlobal->allProcs[i];
-        const int pid = process->pid;
+        const int pid = process->procLatch.owner_pid; // before PostgreSQL 17, `pid` outlasts its process
         if (pid != 0 && process->procgloballist == &ProcGlobal->freeProcs && (!may_be_renewed || process->syncRepState == SYNC_REP_WAITING))
             kill(pid, SIGUSR2);
     }

@@ -33,6 +33,7 @@
 #include "shared/guc.hpp"
 #include "shared/read_limit.hpp"
 #include "shared/refusal.hpp"
+#include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
 #include "shared/verification.hpp"
 
@@ -202,15 +203,22 @@ bool admission_is_open() {
     return this_session == never_read_only && is_open();
 }
 
-void admission_end_if_fenced() {
-    // A transaction that has begun within the age limit may finish.
-    const bool began_too_late = is_too_old() && is_too_old_for_reads(GetCurrentTimestamp() - GetCurrentTransactionStartTimestamp());
+// A transaction that has begun within the age limit may finish. But if each of its queries takes a new snapshot, it gets only as long again.
+static bool is_too_late(bool is_query) {
+    const TimestampTz now = GetCurrentTimestamp();
+    return is_too_old_for_reads(now - GetCurrentTransactionStartTimestamp()) ||
+           (is_query && !IsolationUsesXactSnapshot() && is_too_old_for_reads(now - GetCurrentStatementStartTimestamp() + guc_max_read_age_s * USECS_PER_SEC));
+}
+
+void admission_end_if_fenced(bool is_query) {
+    const bool began_too_late = is_too_old() && is_too_late(is_query);
     if (!(is_fenced_member() || began_too_late) || MyBackendType != B_BACKEND || !IsTransactionState() ||
         is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
         return;
     Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     if (!read_snapshot_head(seen))
         seen->valid = false;
+    pg_atomic_write_u32(&own_session_slot()->leaving_pid, MyProcPid); // so that a router moves the session
     if (began_too_late)
         ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", why_too_old(seen)), hint_primary(seen)));
     ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", why_fenced_member(seen)), hint_unfence(seen)));
@@ -226,7 +234,7 @@ void admission_install() {
     if (!awaits_setup || event != XACT_EVENT_PRE_COMMIT)
         return;
     awaits_setup = false;
-    watch_session();
+    watch_session(rewinds(MyProcPort));
     if (this_session != to_be_read_only)
         return;
     this_session = is_read_only;

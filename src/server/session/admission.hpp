@@ -18,6 +18,6 @@ bool admission_is_open();
 // Before a statement of a writable server: a session that was let in without a lease may write once there is one.
 void admission_lease_is_back();
 // Before a statement on a standby: ends a session that would not be let in any more, since an operator has fenced this member.
-void admission_end_if_fenced();
+void admission_end_if_fenced(bool is_query);
 
 } // namespace pg_ha

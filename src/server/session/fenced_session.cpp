@@ -24,6 +24,7 @@ extern "C" {
 #undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
 #include "libpq/libpq.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "utils/acl.h"
 }
 
@@ -39,6 +40,7 @@ constexpr int64 election_over_ms = 2000;
 
 bool write_was_refused = false;
 bool is_logging_in = false;
+XLogRecPtr last_answered_commit = InvalidXLogRecPtr;
 volatile sig_atomic_t is_application = 0;
 volatile sig_atomic_t has_locked_or_listened = 0;
 volatile sig_atomic_t request_is_spared = 0;
@@ -67,12 +69,19 @@ int describe_end() {
 
 [[noreturn]] void terminate_without_lease() { ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), describe_end())); }
 
-// The request may have committed, so a cancel request must not turn its answer into an error.
+// The request may have committed, so neither a cancel request nor the end may turn its answer into an error. A router
+// looks the outcome up.
 void hold_answer() {
     auto *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     QueryCancelHoldoffCount = QueryCancelHoldoffCount + 1;
-    if (!wait_until(lease_holds, fence_wait_ms(), seen))
+    const CommandDest destination = whereToSendOutput;
+    if (XactLastCommitEnd != last_answered_commit && !session_is_routed())
+        whereToSendOutput = DestNone;
+    if (!wait_until(lease_holds, fence_wait_ms(), seen)) {
+        pg_atomic_write_u32(&own_session_slot()->leaving_pid, MyProcPid);
         terminate_without_lease();
+    }
+    whereToSendOutput = destination;
     QueryCancelHoldoffCount = QueryCancelHoldoffCount - 1;
     pfree(seen);
 }
@@ -87,6 +96,7 @@ void hold_answer() {
     if (type == 'Z') {
         is_logging_in = false;
         request_is_spared = 0;
+        last_answered_commit = XactLastCommitEnd;
     }
     return result;
 }
@@ -98,9 +108,10 @@ void explain_end_of_session(const ErrorData *message) {
         describe_end();
 }
 
-void watch_session() {
+void watch_session(bool rewinds) {
     is_logging_in = true;
-    is_application = !is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR); // a superuser is a member of every role
+    // A superuser is a member of every role.
+    is_application = !rewinds && !is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR);
     fenced_methods = *PqCommMethods;
     fenced_methods.putmessage = put_fenced_message;
     unfenced_methods = std::exchange(PqCommMethods, &fenced_methods);

@@ -12,8 +12,8 @@ namespace pg_ha {
 // For hooks.cpp. PostgreSQL would attribute the end of the session to an administrator.
 void explain_end_of_session(const ErrorData *message);
 
-// Runs in the last transaction of the login.
-void watch_session();
+// Runs in the last transaction of the login. A member that rewinds is no application, and may be the missing vote.
+void watch_session(bool rewinds);
 
 // False while login event triggers run.
 bool login_is_complete();

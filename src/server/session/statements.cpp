@@ -311,7 +311,7 @@ bool takes_advisory_lock(Oid function) {
 
 [[gnu::hot]] void fence_query(QueryDesc *query, int flags) {
     if (is_standby())
-        admission_end_if_fenced();
+        admission_end_if_fenced(true);
     end_session_if_refused();
     PlannedStmt *planned = query->plannedstmt;
     if (fence_applies() && (!CommandIsReadOnly(planned) || reads_tables(planned)))
@@ -350,7 +350,7 @@ bool takes_advisory_lock(Oid function) {
     const Node *statement = call.planned->utilityStmt;
     bool fenced = applies();
     if (is_standby())
-        admission_end_if_fenced();
+        admission_end_if_fenced(false);
     if (!IsA(statement, TransactionStmt)) // a failed ROLLBACK would hide the refusal from the application
         end_session_if_refused();
     if (IsA(statement, AlterSystemStmt) && fence_applies())
