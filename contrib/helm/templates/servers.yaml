@@ -73,7 +73,7 @@ containers:
     # No liveness probe is needed, because a server that dies ends its container.
     readinessProbe:
       # The disruption budget must allow no eviction if scaling down has left voters without a pod.
-      httpGet: {path: "/readiness?spare_vote_above=3", port: http}
+      httpGet: {path: "/readiness?spare_vote_above=3&tag_delayed=true", port: http}
       periodSeconds: 1
       timeoutSeconds: 5
       failureThreshold: 1  # readiness leads no client here, so a false alarm only delays an eviction or update
