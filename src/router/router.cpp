@@ -185,6 +185,7 @@ private:
         };
         successor_ = std::make_unique<Handover>(
             io_, descriptor, Handover::Handlers{received, [this] { shut_down(options_.shutdown_timeout); }});
+        context_.later_program = successor_.get();
     }
 
     // The successor sends a cancel request to the servers itself.
@@ -195,9 +196,16 @@ private:
         else if (kind == Handover::Kind::shut_down && routing::decode(content, seconds))
             shut_down(std::chrono::seconds(seconds));
         else if (kind == Handover::Kind::lost_guard)
-            context_.end_sessions_of(content);
+            take_lost_guard(content, context_.predecessor ? &*context_.predecessor : nullptr);
         else if (Relay *relay = kind == Handover::Kind::cancel ? context_.session_to_cancel(content) : nullptr)
             relay->cancel();
+    }
+
+    // After two updates, a client can have sessions in three programs.
+    void take_lost_guard(std::string_view client_key, Handover *next) {
+        if (next != nullptr)
+            next->send(Handover::Kind::lost_guard, client_key);
+        context_.end_sessions_of(client_key);
     }
 
     // The predecessor has just applied the same options, so its listeners are the right ones.
@@ -206,7 +214,7 @@ private:
             listeners_.adopt(descriptor, port);
         const auto received = [this](Handover::Kind kind, std::string_view content, Fd &socket) {
             if (kind == Handover::Kind::lost_guard)
-                context_.end_sessions_of(content);
+                take_lost_guard(content, context_.later_program);
             else if (kind == Handover::Kind::session && socket.get() >= 0)
                 clients_.adopt(std::make_shared<Socket>(io_, socket.release()), content);
         };

@@ -414,9 +414,6 @@ enum class Pin : std::uint8_t {
 using PinSet = unsigned;
 constexpr PinSet bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
 
-// The other sessions of the same client may rely on this state.
-inline constexpr PinSet guarding_pins = bit_of(Pin::advisory_locks) | bit_of(Pin::unlogged_tables);
-
 struct PinText {
     const char *code;
     const char *reason;

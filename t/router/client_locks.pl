@@ -160,4 +160,18 @@ wait_for_standbys();
     ends_without_work($worker, 'updated', 'work in the new program ends with a lock in the old one');
     is($elsewhere->value('SELECT 7'), 7, 'a session from another address continues');
 }
+
+# -- an operator ends the old program, and with it the holder
+{
+    my ($holder, $worker) = (session($router, 'other', 'SELECT pg_advisory_lock(9)'), session($router, 'other'));
+    my $updates = () = $router->log_text =~ /has taken over/g;
+    install_router();
+    kill 'HUP', $router->pid;
+    $cluster->until_true(60, 'the new program has the other session', sub {
+        $updates < (() = $router->log_text =~ /has taken over/g) && $router->metric('pg_ha_router_clients{port="write"}');
+    });
+    is($worker->value('SELECT 7'), 7, 'an update ends no session');
+    kill 'TERM', ($router->log_text =~ /continues as process (\d+)/g)[-1];
+    is($_->answer, $ended, 'the end of the old program ends the holder and its other session') for $holder, $worker;
+}
 done_testing();

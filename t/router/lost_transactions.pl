@@ -162,16 +162,19 @@ direct('CREATE ROLE app LOGIN', map { $_->{text} } PgHaManual::commands_of('docs
         retrying => [ 'SET pg_ha.on_lost_transaction = error', 'BEGIN', 'TABLE mutex' ],
         replayed => [ 'SET pg_ha.replay_transactions = on', 'BEGIN', 'TABLE mutex' ]);
     $sessions{$_} = session(router => "SET application_name = $_", @{ $sessions{$_} }) for keys %sessions;
-    $cluster->poll($primary, q{SELECT now() - max(xact_start) > '1 s' FROM pg_stat_activity WHERE state ~ '^idle'}, 't',
+    my $copying = session(router => 'SET application_name = copying');
+    $copying->query('COPY t FROM STDIN');
+    $cluster->poll($primary, q{SELECT now() - xact_start > '1 s' FROM pg_stat_activity WHERE query ~ '^COPY t'}, 't',
         'the transactions are older than a drain');
     my $forecast = decode_json($ctl->says(0, qr/^\{/, 'a dry run', qw(switchover --dry-run --json -d), $ctl->conninfo));
     $cluster->switch_over($primary);
     $primary = $cluster->wait_primary(others());
     my @ended = grep { $sessions{$_}->query('ROLLBACK') eq $ended } sort keys %sessions;
     is("@ended", 'old', 'a switchover ends the session that loses its transaction');
-    is_deeply([ map {"$_->{application} $_->{reason_code}"} @{ $forecast->{unmovable_sessions} } ],
-        ['old transaction_lost'], 'the dry run has named it');
-    is("@$forecast{qw(ending_sessions ending_transactions)}", '1 1', 'and counted it');
+    is($copying->answer, $ended, 'and one with a COPY that cannot be repeated');
+    is_deeply([ sort map {"$_->{application} $_->{reason_code}"} @{ $forecast->{unmovable_sessions} } ],
+        [ 'copying transaction_lost', 'old transaction_lost' ], 'the dry run has named them');
+    is("@$forecast{qw(ending_sessions ending_transactions)}", '2 2', 'and counted them');
     $cluster->wait_whole;
 }
 

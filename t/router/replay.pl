@@ -147,7 +147,7 @@ my @refused = (
         'SKIP LOCKED', 'NOWAIT'),
     [ 'an exported snapshot', 'on', ['SELECT pg_export_snapshot() IS NULL'], qr/snapshot/ ],
     [ 'setval()', 'on', [q{SELECT setval('other', 5)}], qr/setval/ ],
-    [ 'over 1 MB', 'on', [ ('SELECT 1 -- ' . 'x' x 200_000) x 6 ], qr/exceed 1 MB/ ],
+    [ 'over 1 MB', 'on', [ ('SELECT 1 -- ' . 'x' x 200_000) x 6 ], qr/are too large/ ],
     (map { [ "a replay that would $_", 'on', [ 'SAVEPOINT s', "DO 'BEGIN PERFORM 1 / n FROM changing; END'; $_",
         'ROLLBACK TO s' ], qr/also commits/ ] } 'COMMIT', 'PREPARE TRANSACTION $$p$$'),
     [ 'a replay that would write a file', 'on', ["SELECT after_change(\$\$COPY steady TO '$outside'\$\$)"],

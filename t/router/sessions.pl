@@ -298,6 +298,7 @@ $cluster->switch_over($primary);
 $primary = $cluster->wait_primary(others());
 is($open->query('SELECT 1'), 'FATAL 57P01; closed', 'control: without the drain, an open transaction fails');
 safety(is(rows('undrained'), 0, 'and leaves no row'));
+$open = session();
 
 # -- no primary
 wait_for_standbys();

@@ -46,10 +46,13 @@ Relay *ClientContext::session_to_cancel(std::string_view request) {
 
 void ClientContext::end_sessions_of(std::string_view client_key, const Relay *spared) {
     // The end of a session can let a waiting login finish, which changes the map.
-    for (const auto &[key, client] : std::vector(by_cancel_key.begin(), by_cancel_key.end()))
+    std::vector<Relay *> others;
+    for (const auto &[key, client] : by_cancel_key)
         if (Relay *other = client->relay();
-            other != nullptr && other != spared && other->core().identity().client_key() == client_key)
-            other->end_with_client();
+            other != nullptr && other != spared && other->core().identity().has_client_key(client_key))
+            others.push_back(other);
+    for (Relay *other : others)
+        other->end_with_client();
 }
 
 Client::Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended)
@@ -82,7 +85,7 @@ Relay::Handlers Client::relay_handlers() {
     // After an update, the holder stays with the old program, while its client's other sessions pass to the new one.
     const auto lost_guard = [this](const Relay &holder) {
         const std::string key = holder.core().identity().client_key();
-        for (Handover *other : {context_.successor, context_.predecessor ? &*context_.predecessor : nullptr})
+        for (Handover *other : {context_.later_program, context_.predecessor ? &*context_.predecessor : nullptr})
             if (other != nullptr)
                 other->send(Handover::Kind::lost_guard, key);
         context_.end_sessions_of(key, &holder);

@@ -30,6 +30,7 @@ struct ClientContext {
     // After an update: the earlier program while it has sessions, and the later one once it takes them.
     std::optional<Handover> predecessor{};
     Handover *successor = nullptr;
+    Handover *later_program = nullptr; // also while it takes none
 
     // Returns the session that a cancel request names. If there is none, it passes the request to the predecessor.
     Relay *session_to_cancel(std::string_view request);

@@ -145,8 +145,10 @@ void Relay::abort(const BrokenInvariant &broken) {
     write_log(LogLevel::error, "",
               "a session of client " + core_.options().client_address + " has ended after an internal error: " +
                   broken.what() + "\nHINT: Other sessions are not affected. Please report this as a bug.");
+    session_->give_up_locks();
     session_->abort();
     handlers_.ended();
+    report_losses();
 }
 
 // ---- figures ----

@@ -53,6 +53,7 @@ public:
         run([this] { session_->end_with_client(); });
     }
     void end_now(const std::optional<Error> &error) {
+        session_->give_up_locks();
         run([&] { session_->end_now(error); });
     }
 

@@ -122,20 +122,17 @@ void Waits::wait_for_replays() {
     });
 }
 
-// The session must end before the next primary releases its locks. A member that only this router cannot reach may be
-// that primary.
+// The session must end before the next primary releases its locks.
 void Waits::watch_reservation() {
     const std::chrono::milliseconds timeout(session_.recovery().reclaim_timeout_ms());
     if (timeout.count() == 0 || core_.has_ended())
         return reserved_since_.reset();
     const Topology &topology = cluster_.topology();
-    if (!reserved_since_)
-        left_primary_ = topology.primary();
-    const bool may_have_opened = std::ranges::any_of(topology.servers(), [&](const ServerPointer &server) {
-        const bool is_hidden = server->contact != Contact::answers && topology.advice(*server, true) != Advice::abandon;
-        return server != left_primary_ && (server == topology.primary() || is_hidden);
-    });
-    if (!reserved_since_ || !may_have_opened)
+    if (!reserved_since_) {
+        left_primary_ = topology.primary().get();
+        left_term_ = left_primary_ != nullptr ? left_primary_->term : 0;
+    }
+    if (!reserved_since_ || !topology.may_have_new_primary(left_primary_, left_term_))
         reserved_since_ = pooling_.now();
     if (reservation_timer_.is_running())
         return;

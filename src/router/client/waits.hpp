@@ -60,7 +60,8 @@ private:
     Timer replay_deadline_{cluster_.io()};
 
     // Of the session's locks in a switchover: the primary that they have left, and a time when no other had opened.
-    ServerPointer left_primary_;
+    const Server *left_primary_ = nullptr; // only for comparison
+    std::uint32_t left_term_ = 0;
     std::optional<Instant> reserved_since_;
     Timer reservation_timer_{cluster_.io()};
 

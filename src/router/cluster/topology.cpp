@@ -168,6 +168,17 @@ bool Topology::is_confirmed_primary(const Server &server) const {
     return primary_ && server.name == primary_->name && std::ranges::any_of(servers_, confirms);
 }
 
+// A member that only this router cannot reach may be that primary.
+bool Topology::may_have_new_primary(const Server *former, std::uint32_t term) const {
+    const auto is_hidden = [&](const ServerPointer &server) {
+        const auto misses = [&](const ServerPointer &other) {
+            return counts(*other) && !is_alive_for(*other, *server);
+        };
+        return server.get() != former && server->contact != Contact::answers && std::ranges::none_of(servers_, misses);
+    };
+    return (primary_ && primary_->term != term) || std::ranges::any_of(servers_, is_hidden);
+}
+
 bool Topology::update() {
     choose_cluster();
     discover();

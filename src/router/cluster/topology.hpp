@@ -84,6 +84,9 @@ public:
     // True if this is the primary, and another member in the same term reports it as alive.
     bool is_confirmed_primary(const Server &server) const;
 
+    // False if the router can tell that no primary has opened since `former` was the primary in that term.
+    bool may_have_new_primary(const Server *former, std::uint32_t term) const;
+
     // Returns "--tag" or "--zone" if all members answer, and none of them matches that option. Otherwise it returns "".
     std::string_view unmatched_option() const;
 

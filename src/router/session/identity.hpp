@@ -61,6 +61,9 @@ public:
 
     // Sessions with the same key belong to one client: they have the same host, role and database.
     [[nodiscard]] std::string client_key() const;
+    [[nodiscard]] bool has_client_key(std::string_view key) const {
+        return key.starts_with(client_host()) && key == client_key();
+    }
 
     // Logins with the same key are the same to PostgreSQL, apart from the password.
     [[nodiscard]] std::string login_key() const;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "recovery.hpp"
 
-#include "routing/decisions.hpp"
 #include "routing/encrypted_answer.hpp"
 
 namespace pg_ha::router {
@@ -68,8 +67,10 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
     }
     replayer_.note_last_locks();
     core_.close_main();
-    // No other session may be repeated while this one waits for its outcome.
-    if (core_.has_guard() && !has_ticket())
+    // No other session may be repeated while this one waits for its outcome, or reclaims its locks only to end.
+    const bool ends_anyway = core_.in_transaction() && !conversation_.holds_transaction_locks() &&
+                             conversation_.mobility().ends_with_transaction;
+    if (core_.has_guard() && (!has_ticket() || ends_anyway))
         core_.note_lost_guard();
     const bool is_resolving = core_.is(State::resolving);
     const bool moves = has_ticket() ? core_.pin_of_router() == routing::Pin::none : core_.can_move();
@@ -137,7 +138,9 @@ bool Recovery::lose_transaction() {
 // A driver whose connection closes between two statements may reconnect, and commit the rest of the transaction alone.
 // So the error answers the next request, unless the client must hear at once of a lost lock or LISTEN.
 void Recovery::end_after_loss(const char *reason, const std::optional<Error> &error) {
-    const bool is_urgent = conversation_.holds_transaction_locks() || core_.has_pin(routing::pins_of_ticket);
+    const bool may_hide_lock =
+        conversation_.may_hold_session_locks() && !core_.main().has(routing::finishes_transactions);
+    const bool is_urgent = core_.has_lock() || core_.has_pin(bit_of(routing::Pin::listen)) || may_hide_lock;
     if (!error || is_urgent || !core_.in_transaction() || conversation_.is_busy())
         return core_.end(reason, error);
     core_.count_end(reason);

@@ -117,6 +117,12 @@ public:
     // The client gets no error while one of its requests could commit.
     void end_now(const std::optional<Error> &error);
 
+    // The router itself is about to end the session, so its client's other sessions must not go on without its locks.
+    void give_up_locks() {
+        if (core_.has_lock() && !core_.has_ended())
+            core_.note_lost_guard();
+    }
+
     // After a BrokenInvariant. It closes the backends, and sends nothing more to them or to the client.
     void abort();
 

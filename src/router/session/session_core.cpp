@@ -223,7 +223,7 @@ bool SessionCore::has_pin(routing::PinSet pins) const {
 }
 
 bool SessionCore::has_guard() const {
-    return conversation_.holds_transaction_locks() || (has_pin(routing::guarding_pins) && !remembers_unlogged_tables_);
+    return has_lock() || (has_pin(bit_of(routing::Pin::unlogged_tables)) && !remembers_unlogged_tables_);
 }
 
 routing::Position SessionCore::position() const {

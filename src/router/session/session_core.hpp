@@ -177,6 +177,10 @@ public:
     // True if the session has one of these pins, even behind another.
     [[nodiscard]] bool has_pin(routing::PinSet pins) const;
 
+    [[nodiscard]] bool has_lock() const {
+        return conversation_.holds_transaction_locks() || has_pin(bit_of(routing::Pin::advisory_locks));
+    }
+
     // True if the session's backend has a lock or an unlogged table, on which the client's other sessions may rely.
     [[nodiscard]] bool has_guard() const;
 

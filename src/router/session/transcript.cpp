@@ -16,7 +16,7 @@ Transcript::Work work_of(const Piece &piece) {
         return piece.type == 'D' || piece.type == 'E' || piece.type == 'V' ? Work::any : Work::none;
     std::string_view body = piece.body();
     const std::string_view tag = take_string(body);
-    if (tag == "BEGIN" || tag == "START TRANSACTION" || tag == "SET")
+    if (tag == "BEGIN" || tag == "START TRANSACTION" || tag == "SET" || tag == "SAVEPOINT")
         return Work::none;
     return tag.starts_with("INSERT ") ? Work::inserts : Work::any;
 }

@@ -58,6 +58,14 @@ TEST_P(LostTransaction, SoDoesAPinnedOneUnlessItHasALockOrListens) {
     }
 }
 
+TEST_P(LostTransaction, AHolderWithATicketReportsItsLockAtOnceIfItWillEnd) {
+    begin(transaction);
+    server_at(0).report(routing::Mobility{.pin = routing::Pin::advisory_locks, .ends_with_transaction = GetParam()});
+    server_at(0).report(routing::Unavailable{.ends_session = true, .ticket = "ticket"});
+    step();
+    EXPECT_EQ(session.take_losses().guard, GetParam());
+}
+
 TEST_P(LostTransaction, OneThatHasOnlyBegunMoves) {
     database.finishes = true;
     begin(query("BEGIN") + query("SET a"));
@@ -73,8 +81,8 @@ TEST_P(LostTransaction, OneWhoseCommitWasSentIsFinishedOnce) {
     begin(transaction);
     EXPECT_EQ(lose_answer_of(query("COMMIT"), true), "CZ");
     EXPECT_TRUE(server_at(0).checks_locks);
-    ask(transaction + parse("c", "COMMIT") + message('S'));
-    EXPECT_EQ(lose_answer_of(run("c") + message('S'), true), "2CZ");
+    ask(transaction + parse("", "COMMIT") + message('S'));
+    EXPECT_EQ(lose_answer_of(run("") + message('S'), true), "2CZ");
     ask(transaction);
     EXPECT_EQ(lose_answer_of(query("COMMIT"), false), "CZ");
     EXPECT_EQ(database.copies_of("WRITE 1"), 3U);

@@ -39,6 +39,18 @@ protected:
     std::string dead;
 };
 
+TEST_F(ThreeMembers, ANewPrimaryMayBeAMemberThatOnlyThisRouterCannotReach) {
+    const auto may_have_opened = [this] { return topology.may_have_new_primary(server(0).get(), 1); };
+    EXPECT_FALSE(may_have_opened());
+    server(2)->contact = Contact::none;
+    EXPECT_TRUE(may_have_opened());
+    dead = "c";
+    reports(0, 1, false);
+    EXPECT_FALSE(may_have_opened());
+    reports(0, 2, true);
+    EXPECT_TRUE(may_have_opened()) << "the same member was elected again";
+}
+
 TEST_F(ThreeMembers, AHigherTermReplacesAPrimaryThatStillClaimsToLead) {
     reports(1, 2, true);
     reports(0, 1, true);

@@ -23,7 +23,7 @@ TEST(SessionPins, MovingAndSharingAreIndependent) {
 TEST(SessionPins, WhatATicketCarriesHidesNoOtherPin) {
     const PinSet unlogged = bit_of(Pin::unlogged_tables);
     EXPECT_EQ(SessionPins{.found = bit_of(Pin::listen) | unlogged}.mobility(false, 0),
-              (Mobility{.pin = Pin::listen, .hidden_pin = Pin::unlogged_tables}));
+              (Mobility{.pin = Pin::listen, .hidden_pin = Pin::unlogged_tables, .later_pins = unlogged}));
     EXPECT_EQ((SessionPins{.found = pins_of_ticket, .of_login = Pin::password}.mobility(false, 0).hidden_pin),
               Pin::password);
     EXPECT_EQ(SessionPins{.found = pins_of_ticket}.mobility(false, 0).hidden_pin, Pin::none);

@@ -216,6 +216,8 @@ int put_message(char type, const char *data, std::size_t size) {
     if (type == 'I' || (type == 'Z' && body == "T" && !has_begun_answer()))
         fail_if_transaction_is_lost();
     note_partial_answer(type, size);
+    if (type == 'G' || type == 'H')
+        note_copy();
     switch (type) {
     case '1':
         return put_parse_complete();

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The rows of the views ha_routed_sessions, ha_pools and ha_pooled_backends.
+#include "routed/link/link.hpp"
 #include "routed/login/login.hpp"
 #include "routing/decisions.hpp"
 #include "shared/drain.hpp"
@@ -75,9 +76,11 @@ bool loses_guard(SessionSlot &slot) {
     return slot.has_guarding_pin && (!can_depart(&slot) || ends_with_transaction(slot));
 }
 
-// The address of a pool's client without a backend is unknown here.
+// The address of a pool's client without a backend is unknown here. A router of release 1.6 names no host.
 bool ends_with_other_session(const SessionSlot &slot) {
-    return !slot.read_only && std::ranges::any_of(session_slots(), [&slot](SessionSlot &other) {
+    if (slot.read_only || slot.client_host == hash_of_text("", 0))
+        return false;
+    return std::ranges::any_of(session_slots(), [&slot](SessionSlot &other) {
         if (routed_pid_of(other) == 0 || other.read_only || other.login_role != slot.login_role ||
             other.database != slot.database || strcmp(other.router_address, slot.router_address) != 0)
             return false;

@@ -24,6 +24,9 @@ bool state_fits_in_ticket = true;
 constexpr unsigned brief_pins =
     bit_of(Pin::temporary_objects) | bit_of(Pin::advisory_locks) | bit_of(Pin::held_cursors);
 
+// The other sessions of the same client may rely on this state.
+constexpr unsigned guarding_pins = bit_of(Pin::advisory_locks) | bit_of(Pin::unlogged_tables);
+
 // A drain must know of a lock or a LISTEN before the transaction that creates it ends.
 void publish_departure() {
     const bool departs = session_pins.moves_with_ticket() && state_fits_in_ticket &&
@@ -34,8 +37,9 @@ void publish_departure() {
 void report_mobility() {
     routing::Mobility now = session_pins.mobility(routed.is_pooled(), routed.capabilities);
     now.may_repeat = guc_repeat_requests;
-    now.ends_with_transaction =
-        guc_on_lost_transaction == lost_transaction_disconnect && routed.has(routing::finishes_transactions);
+    // A router of release 1.6 would close a client that idles in a transaction at once.
+    now.ends_with_transaction = guc_on_lost_transaction == lost_transaction_disconnect &&
+                                (routed.has(routing::finishes_transactions) || !IsTransactionBlock());
     now.idle_timeout_ms = IdleSessionTimeout;
     now.idle_in_transaction_timeout_ms = IdleInTransactionSessionTimeout;
     now.configuration = routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0;
@@ -80,7 +84,7 @@ void note_pin_of_router(Pin pin) {
     own_session_slot()->pin = of_session != Pin::none && !router_counts ? of_session : of_transaction;
     own_session_slot()->hidden_pin = reported_mobility.hidden_pin != Pin::none ? reported_mobility.hidden_pin : pin;
     own_session_slot()->is_kept = is_kept;
-    own_session_slot()->has_guarding_pin = (session_pins.found & routing::guarding_pins) != 0 && !router_counts;
+    own_session_slot()->has_guarding_pin = (session_pins.found & guarding_pins) != 0 && !router_counts;
 }
 
 void report_pins(bool idle, bool fits_in_ticket) {
@@ -97,6 +101,8 @@ void report_pins(bool idle, bool fits_in_ticket) {
     own_session_slot()->ends_with_transaction =
         !idle && !is_replayed && guc_on_lost_transaction == lost_transaction_disconnect;
 }
+
+void note_copy() { own_session_slot()->ends_with_transaction = guc_on_lost_transaction == lost_transaction_disconnect; }
 
 void reset_pins(const routing::PooledClient &next) {
     if (reported_mobility.keeps_backend)

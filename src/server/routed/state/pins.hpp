@@ -27,4 +27,7 @@ void report_pins(bool idle, bool fits_in_ticket);
 // In a pool. Ends the process if the previous client had to keep this backend.
 void reset_pins(const routing::PooledClient &next);
 
+// A router cannot repeat the running request, which copies from or to its client.
+void note_copy();
+
 } // namespace pg_ha
