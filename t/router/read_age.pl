@@ -21,7 +21,7 @@ use Time::HiRes qw(time);
 my $cluster = PgHaCluster->new(http => 1, limit => 900, settings => "pg_ha.lease_duration = '2s'\nautovacuum = off\n");
 $cluster->start_all;
 $cluster->sql('london', 'CREATE ROLE app LOGIN; CREATE ROLE watcher LOGIN IN ROLE pg_monitor; '
-    . 'CREATE TABLE t AS SELECT 0 AS v; GRANT SELECT ON t TO app');
+    . 'CREATE ROLE copier LOGIN REPLICATION; CREATE TABLE t AS SELECT 0 AS v; GRANT SELECT ON t TO app');
 my $router = PgHaRouter->new($cluster);
 my $hactl = PgHaCtl->new($cluster);
 my ($uri) = ($hactl->run('uri', '-d', $hactl->conninfo))[1] =~ /^reads +(\S+)/m;
@@ -99,6 +99,11 @@ my $on_rome = direct('rome');
     becomes(sub { $endless->query('TABLE t') }, 'FATAL 57P01; closed', 'one that keeps taking snapshots does not last');
     is($report->query('TABLE t; COMMIT'), '0; SELECT 1; COMMIT; ready I', 'one with a single snapshot does');
     is(direct('paris', $_)->member, 'paris', "$_ can still log in") for qw(watcher postgres);
+    my %as_member = (application_name => 'pg_ha_config');
+    is(PgHaWire->new($cluster->node('paris')->{port}, %as_member, user => 'copier')->member, 'paris',
+        'so can a member that validates a change of the configuration');
+    like(PgHaWire->new($cluster->node('paris')->{port}, %as_member, user => 'app')->login, qr/\AFATAL 57P03/,
+        'its name alone admits no client');
     is(PgHaHttp::status($cluster, 'paris', $_), 200, "paris still passes $_") for qw(/health /liveness);
     configure('paris', 'pg_ha.replication_conninfo' => "'user=nobody'", 'pg_ha.max_read_age' => 0);
     becomes(sub { direct('paris')->login }, 'ready I', 'control: without the limit, paris admits the client');
@@ -138,6 +143,9 @@ for my $fault (sort keys %faults) {
 }
 
 # -- a restart
+$cluster->stop('paris');
+$cluster->start('paris');
+unlike(direct('paris')->login, qr/FATAL/, 'a current standby admits clients right after its start');
 $cluster->stop('paris');
 write_row();
 $cluster->write_node_settings('paris', %short, 'pg_ha.replication_conninfo' => "'user=nobody'");

@@ -342,11 +342,11 @@ my ($turn_on, @example) = map { $_->{text} } map { PgHaManual::commands_of('docs
 $cluster->sql($primary, "CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app; $turn_on");
 my ($with_key, $with_time) = map { PgHaPsql->new($cluster, $router->port, 'app') } 1, 2;
 my $output = $with_key->type($example[0]);
-$with_time->type($example[2]);
+$with_time->type("SET pg_ha.on_lost_transaction = disconnect;\n$example[2]");    # the default
 fail_over(sub { });
 $output .= $with_key->type($example[1]) . $with_time->type($example[3]);
 $_->leave for $with_key, $with_time;
-manual_shows('docs/replay.md', $_, $output) for qr/^CREATE TABLE/, qr/book/, qr/^ERROR/;
+manual_shows('docs/replay.md', $_, $output) for qr/^CREATE TABLE/, qr/book/, qr/^FATAL/;
 like($output, qr/^ +1\n.*^ +1 \| book\n/ms, 'the row of the example has the ID that its client has seen');
 is($blocked->query('COMMIT'), $committed, 'a replay survives a second failover');
 safety(is(stored('blocked'), '1', 'its row exists once'));

@@ -26,6 +26,7 @@
 // Logical changes are rows that somebody else will keep: of a server that may have diverged nobody gets any, whoever asks.
 #include "admission.hpp"
 
+#include "config/peers.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "fenced_session.hpp"
 #include "shared/compat.hpp"
@@ -59,6 +60,7 @@ namespace {
 constexpr int wait_ms_max = 1000;
 constexpr int64 lease_missed_ms = 500; // after its end: by then the others have elected, if they can
 constexpr int failover_ms_max = 500;
+constexpr int start_ms = 2000;
 
 // ---- the reasons, in the order in which they are told ----------------------------------------------------
 
@@ -108,8 +110,11 @@ int hint_unfence(const Snapshot *seen) {
     return errhint("Connect to %s at %s. \"pg_hactl unfence %s\" ends the fence.", seen->primary_name, primary_address(seen), guc_node_name);
 }
 
+// Other members read no application's rows, and an old standby must validate a change of the configuration too.
+bool is_of_member = false;
+
 bool is_too_old() {
-    return is_too_old_for_reads();
+    return is_too_old_for_reads() && !is_of_member;
 }
 
 const char *why_too_old(const Snapshot *) {
@@ -153,12 +158,16 @@ const char *show_in_hot_standby() {
 
 // ---- the door -----------------------------------------------------------------------------------------------
 
-// A server that is being rewound to this one.
-bool rewinds(const Port *port) {
-    if (!port->application_name || strcmp(port->application_name, rejoin_application_name) != 0)
+bool is_member_with(const Port *port, const char *name) {
+    if (!port->application_name || strcmp(port->application_name, name) != 0)
         return false;
     const Oid role = get_role_oid(port->user_name, true);
     return OidIsValid(role) && (superuser_arg(role) || has_rolreplication(role));
+}
+
+// A server that is being rewound to this one.
+bool rewinds(const Port *port) {
+    return is_member_with(port, rejoin_application_name);
 }
 
 // A superuser is a member of every role.
@@ -247,6 +256,7 @@ void admission_at_login(Port *port, int status) {
     awaits_setup = !am_walsender;
     if (status != STATUS_OK || !shared || pg_atomic_read_u32(&shared->armed) == 0 || always_streams())
         return;
+    is_of_member = rewinds(port) || is_member_with(port, config::peer_application_name);
     if (rewinds(port)) {
         open_reserved_connections(); // all clients may be waiting for just this server
         hurry_checkpoint_for_rewind();
@@ -257,6 +267,9 @@ void admission_at_login(Port *port, int status) {
     bool privileged = !am_db_walsender && always_let_in(port);
     if (privileged && !is_fenced())
         return;
+    // A standby that has just started needs a heartbeat to learn that it is current.
+    while (is_too_old() && !TimestampDifferenceExceeds(PgStartTime, GetCurrentTimestamp(), start_ms))
+        nap();
     Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     bool open = wait_until(is_open, wait_ms(), seen);
     const Reason *reason = open ? nullptr : first_reason();
