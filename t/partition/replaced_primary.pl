@@ -24,8 +24,8 @@ $cluster->sql('london', $_) for 'CREATE ROLE app LOGIN', 'CREATE ROLE probe LOGI
     q{CREATE TABLE t AS SELECT id, 'old' AS v FROM generate_series(1, 2) id}, 'CREATE TABLE locked ()',
     'GRANT ALL ON t, locked TO app';
 
-my %address = (direct => [ @{ $cluster->node('london') }{qw(host port)} ],
-    routed => [ '127.0.0.1', PgHaRouter->new($cluster)->port ]);
+my $router = PgHaRouter->new($cluster);
+my %address = (direct => [ @{ $cluster->node('london') }{qw(host port)} ], routed => [ '127.0.0.1', $router->port ]);
 
 sub session {
     my ($way, $user, @statements) = @_;
@@ -129,6 +129,7 @@ like(($ctl->run('doctor', '-D', $cluster->data('london')))[1], qr/^MEND +ports +
 
 # -- the router has kept the session that can move
 $cluster->heal;
+$router->wait_metric('pg_ha_router_primary_known', 1);
 is($movable->value(q{SELECT v, current_setting('work_mem') FROM t WHERE id = 1}), 'new|7MB',
     'a routed session without locks continues on the new primary');
 $cluster->end;
