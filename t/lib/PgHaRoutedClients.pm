@@ -120,14 +120,14 @@ sub has_later_member {
 }
 
 # The primary's WAL senders must be stopped. The router has to repeat the INSERT. It finishes the COMMIT unless release
-# 1.6 takes part. With a router of 1.6, the next primary decides about the session, and otherwise the former one.
+# 1.6 takes part. A next primary of 1.6 keeps the session, and so does a later router after a former primary of 1.6.
 sub commit_without_standbys {
     my ($self, $primary) = @_;
     my $is_later_router = $self->{router}->metrics =~ /^pg_ha_router_lost_transactions_total/m;
     my $was_later_member = $self->has_later_member;
     $self->send_commits($primary, sub {
         return $self->has_later_member ? $ended : $rolled_back if !$is_later_router;
-        return !$was_later_member ? $rolled_back : $self->has_later_member ? $committed : $ended;
+        return $was_later_member && $self->has_later_member ? $committed : $rolled_back;
     });
     $self->{found_before} = $self->commits_found;
     return;
