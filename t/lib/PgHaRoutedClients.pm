@@ -77,8 +77,8 @@ sub wait_for_rows {
 
 # ---- commits in flight ----
 
-# Sends one INSERT and one COMMIT, each in a new session with the default settings, and returns their backends once these
-# wait for standbys.
+# Sends one INSERT and one COMMIT, each in a new session with the default settings, and returns their backends once
+# these wait for standbys.
 sub send_commits {
     my ($self, $primary, $answer_to_commit) = @_;
     my @ids = map { "$self->{table} request " . ++$self->{requests} } 1, 2;

@@ -102,7 +102,7 @@ wait_for_standbys();
     is($between->query('COMMIT'), $ended, 'until its next request');
     is($moving{$_}->answer . rows($_), 'INSERT 0 1; ready I1', "the work of another $_ moves") for sort keys %moving;
     is($staying{$_}->value('SELECT 7'), 7, "so does a session with another $_") for sort keys %staying;
-    is($pool->metric('pg_ha_router_sessions_ended_total{reason="client_lost_lock"}'), 8, 'the pool has counted its own');
+    is($pool->metric('pg_ha_router_sessions_ended_total{reason="client_lost_lock"}'), 8, 'the pool counts its own');
     is(session($router, 'sqitch', @{ $locks{sqitch} })->value('SELECT 7'), 7, 'the client can start over');
     end_short_form();
     $cluster->start($old);
@@ -123,7 +123,7 @@ wait_for_standbys();
         [ 'keycloak client_lost_lock', 'keycloak transaction_locks' ], 'names the holder and its other session');
     is($forecast->{ending_sessions}, 2, 'and counts both');
     switch_over();
-    ends_without_work($workers{keycloak}, 'keycloak', 'a migration ends with its row lock, which refuses no switchover');
+    ends_without_work($workers{keycloak}, 'keycloak', 'a migration ends with its row lock, which blocks no switchover');
     is($elsewhere->value('SELECT 7'), 7, 'the instance on another host continues');
     is($workers{sqitch}->answer . rows('sqitch'), 'INSERT 0 1; ready I1', 'work under a lock that moves continues');
     wait_for_standbys();
@@ -168,7 +168,8 @@ wait_for_standbys();
     install_router();
     kill 'HUP', $router->pid;
     $cluster->until_true(60, 'the new program has the other session', sub {
-        $updates < (() = $router->log_text =~ /has taken over/g) && $router->metric('pg_ha_router_clients{port="write"}');
+        $updates < (() = $router->log_text =~ /has taken over/g)
+            && $router->metric('pg_ha_router_clients{port="write"}');
     });
     is($worker->value('SELECT 7'), 7, 'an update ends no session');
     kill 'TERM', ($router->log_text =~ /continues as process (\d+)/g)[-1];
