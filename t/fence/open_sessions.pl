@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaHttp;
+use PgHaManual;
 use PgHaRouter;
 use PgHaWire qw(message simple sync);
 use Test::More;
@@ -96,7 +97,9 @@ subtest 'a longer loss of the majority' => sub {
     is($operator->must('SET pg_ha.fence_reads = off')->value('TABLE t'), 7, 'the operator stays, and follows the hint');
     my @dump = ("$cluster->{bindir}/pg_dump", qw(-h 127.0.0.1 -U postgres -p), $cluster->node('london')->{port});
     isnt((PgHaCluster::run_command(60, @dump))[0], 0, 'pg_dump fails');
-    my ($status, $dump) = PgHaCluster::run_command(60, 'env', 'PGOPTIONS=-c pg_ha.fence_reads=off', @dump);
+    my ($rescue) = PgHaManual::commands_of('docs/failover.md', 'Rescuing rows from a fenced primary');
+    my ($status, $dump) = PgHaCluster::run_command(60, 'sh', '-c', 'cd ' . $cluster->dir . ' && '
+        . ($rescue->{text} =~ s/pg_dump (.*) app\s*\z/@dump $1 postgres/r) . ' && cat rescued.sql');
     like("$status $dump", qr/\A0 .*^7$/ms, 'and rescues the rows with fence_reads = off');
 
     regain_majority();
