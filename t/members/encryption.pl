@@ -80,7 +80,11 @@ sub restart_after {
     return is($cluster->sql($standby, q{SELECT current_setting('ssl'), current_setting('ssl_cert_file')}),
         'on|' . key_file($cluster, $standby), "a server offers TLS $what");
 }
-restart_after(sub { unlink key_file($cluster, $standby) }, 'after the loss of its key');
+restart_after(sub {
+    unlink key_file($cluster, $standby);
+    $cluster->must_run("$cluster->{bindir}/postgres", '-D', $data, '-C', 'ssl');
+    is(key_of($cluster, $standby), 'none', 'postgres -C writes no key');
+}, 'after the loss of its key');
 restart_after(sub { PgHaCluster::write_file(key_file($cluster, $standby), 'x') }, 'after damage to its key');
 restart_after(sub { PgHaCluster::write_file("$data/server.crt", 'x') }, 'beside an unusable server.crt');
 restart_after(sub { unlink "$data/server.crt"; PgHaCluster::append("$data/postgresql.conf", "ssl = off\n") },

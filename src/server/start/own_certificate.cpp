@@ -8,6 +8,7 @@
 #include "net/client_tls.hpp"
 #include "os/files.hpp"
 
+#include "rejoin.hpp"
 #include "shared/compat.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
@@ -73,7 +74,7 @@ void follow_members_login(const char *conninfo, void *) {
         set_tls_files(own_certificate, own_certificate, PGC_S_DYNAMIC_DEFAULT);
     offers_tls = true;
     SetConfigOption("ssl", "on", PGC_SIGHUP, PGC_S_OVERRIDE);
-    if (!IsUnderPostmaster && uses_own_certificate() && access(own_certificate, F_OK) != 0)
+    if (!IsUnderPostmaster && uses_own_certificate() && access(own_certificate, F_OK) != 0 && !only_asks_for_a_setting())
         write_own_certificate();
 }
 
@@ -84,7 +85,8 @@ void own_certificate_install() {
     const bool site_has_tls = EnableSSL;
     as_text(guc_find("pg_ha.replication_conninfo"))->assign_hook = follow_members_login;
     follow_members_login(guc_replication_conninfo, nullptr);
-    if (!offers_tls || (site_has_tls && !uses_own_certificate()) || secure_initialize(false) == 0)
+    if (!offers_tls || (site_has_tls && !uses_own_certificate()) || only_asks_for_a_setting() ||
+        secure_initialize(false) == 0)
         return;
     ereport(WARNING, (errmsg("pg_ha: \"%s\" is unusable, so this server gets a new certificate", ssl_cert_file),
                       errhint("To use a certificate of your own, correct its files and restart the server.")));

@@ -22,6 +22,7 @@ void rejoin_at_start(RejoinVoter voter);
 void rejoin_register_callback(); // from shmem_startup_hook, in every cycle
 void rejoin_require_finished();  // before recovery: FATAL if the data directory must not be opened
 
+bool only_asks_for_a_setting();                           // `postgres -C setting` loads the library too, and must change nothing
 size_t read_command(char *command, size_t size);          // this postmaster's arguments, each with a zero; returns their size
 [[noreturn]] void start_anew(char *command, size_t size); // executes them under this process ID
 

@@ -269,15 +269,16 @@ void on_cycle(int code, Datum) {
     sigprocmask(SIG_SETMASK, &before, nullptr);
 }
 
-// `postgres -C setting` comes this far, too, and must change nothing.
-bool only_asks_for_a_setting(const char *command, size_t size) {
+} // namespace
+
+bool only_asks_for_a_setting() {
+    static char command[65536];
+    const size_t size = read_command(command, sizeof(command));
     for (const char *argument = command; argument < command + size; argument += strlen(argument) + 1)
         if (strncmp(argument, "-C", 2) == 0)
             return true;
     return false;
 }
-
-} // namespace
 
 size_t read_command(char *command, size_t size) {
     const int fd = open("/proc/self/cmdline", O_RDONLY);
@@ -312,7 +313,7 @@ void rejoin_at_start(RejoinVoter voter) {
         return;
     static char command[65536];
     const size_t size = read_command(command, sizeof(command));
-    if (only_asks_for_a_setting(command, size))
+    if (only_asks_for_a_setting())
         return;
     start_gate_lock_directory();
     if (access(state_directory(), F_OK) != 0 || !look_at_journal().run)
