@@ -21,3 +21,9 @@ REVOKE ALL ON FUNCTION ha_set_replication_tls(text) FROM PUBLIC;
 
 COMMENT ON FUNCTION ha_report_damage(text) IS
     'Gives this member the defect data_damaged, so that only a forced failover promotes it';
+
+/* The library admits only superusers and ha_operator. */
+CREATE FUNCTION ha_forget_slot(slot_name text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_forget_slot(text) IS 'Acknowledges that a replication slot was lost with a former primary';
+GRANT EXECUTE ON FUNCTION ha_forget_slot(text) TO PUBLIC;

@@ -107,6 +107,8 @@ Fitness assess(const FitnessEvidence &evidence) {
     Fitness fitness;
     fitness.flush_unproven = evidence.probes.flush_unproven;
     fitness.schema_unchecked = evidence.probes.schema_unchecked;
+    if ((evidence.probes.ignored & bit_of(Defect::lacks_slots)) == 0)
+        fitness.missing_slots = evidence.probes.missing_slots;
     if (evidence.standby) {
         add_standby_findings(evidence, findings);
         fitness.promotion_time = promotion_without_backlog + evidence.replay.backlog;

@@ -100,6 +100,12 @@ struct Probes {
 
     // A standby has not tried its schema since its start, or has a failure that it could not compare yet.
     bool schema_unchecked = false;
+
+    // How many of the last primary's replication slots a promotion of this standby would lose.
+    unsigned missing_slots = 0;
+
+    // A primary would lose replication slots by handing over, and no operator has accepted that.
+    bool keeps_slots = false;
 };
 
 // What a standby has measured about its replay.
@@ -176,6 +182,9 @@ struct Fitness {
     // See Probes. It is no defect, but a restart may have made the member forget one. A release before 1.6 never sets
     // it.
     bool schema_unchecked = false;
+
+    // See Probes. Release 1.6 sends only the defect lacks_slots.
+    unsigned missing_slots = 0;
 
     bool has(Defect defect) const { return (defects & bit_of(defect)) != 0; }
     bool can_be_promoted() const { return candidacy == Candidacy::fit; }

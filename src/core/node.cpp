@@ -264,7 +264,7 @@ void Node::Impl::tick() {
         update_lease();
     if (acts() && office->handover && now >= office->handover->poll_due())
         ask_successor();
-    if (role == Role::primary && !may_lead() && now >= office->stand_in.due)
+    if (role == Role::primary && !may_lead() && !health.keeps_slots && now >= office->stand_in.due)
         hand_over_unasked("because its " + why_not_to_lead());
     consider_resigning();
     consider_faster_rival();

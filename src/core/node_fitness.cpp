@@ -49,6 +49,7 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
                             (probes.ignored & bit_of(Defect::disk_hangs)) == 0;
     health.disk_hangs_since = disk_hangs ? std::min(health.disk_hangs_since, now) : never;
     health.data_directory_fails = probes.data_directory_fails;
+    health.keeps_slots = probes.keeps_slots;
     evidence.disk_timed_out = disk_timed_out();
 
     health.connections.clear();

@@ -198,6 +198,7 @@ struct Health {
 
     Instant disk_hangs_since = never;
     bool data_directory_fails = false;
+    bool keeps_slots = false; // see Probes
     ResignationBackoff backoff;
 
     // The defects that events have reported, and when it last had one.

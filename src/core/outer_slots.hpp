@@ -16,7 +16,6 @@ struct OuterSlot {
     Lsn lsn = Lsn::none; // WAL is kept from here on; none: nobody has used it yet
     bool operator==(const OuterSlot &) const = default;
 };
-inline constexpr std::size_t outer_slots_max = 32; // that are told of
 
 struct SlotHere {
     std::string name;

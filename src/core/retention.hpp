@@ -71,6 +71,7 @@ struct RetentionRow {
     std::uint64_t limit_bytes = 0; // what holds now, of setting and disk
     Instant away_since = never;    // never: present
     std::string reason;
+    bool is_at_risk = false, is_lost = false; // a user's slot on the primary
 };
 
 struct RetentionDecision {

@@ -29,7 +29,7 @@ bool goes_before(const Successor &one, const Successor &other);
 // Null if there is none.
 const Successor *first_of(const std::vector<Successor> &successors);
 
-// True if `one` goes first and has fewer defects. `other` then waits for it, and relays the WAL that it lacks.
+// True if `one` goes first and has more slots or fewer defects. `other` then waits, and relays the WAL that it lacks.
 bool is_worth_waiting_for(const Successor &one, const Successor &other);
 
 } // namespace pg_ha

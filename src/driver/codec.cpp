@@ -114,6 +114,13 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_slots_at_risk(own.logical_slots.at_risk);
     out.mutable_slot_copies()->Add(own.logical_slots.copies.begin(), own.logical_slots.copies.end());
     out.set_synchronizes_slots(own.logical_slots.synchronizes);
+    for (const std::string &name : own.logical_slots.remembered)
+        out.add_remembered_slots(name);
+    out.set_slots_lost(own.logical_slots.lost);
+    out.set_accepts_slot_risk(own.logical_slots.accepts_risk);
+    out.set_catalog_xmin(own.logical_slots.catalog_xmin);
+    if (own.logical_slots.digest)
+        out.set_slot_digest(*own.logical_slots.digest);
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
@@ -125,14 +132,23 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     }
     if (own.slots)
         for (const OuterSlot &slot : *own.slots) {
-            out.add_slot_name(slot.name);
-            out.add_slot_lsn(raw(slot.lsn));
+            const bool is_further = out.slot_name_size() == 32;
+            *(is_further ? out.add_further_slot_name() : out.add_slot_name()) = slot.name;
+            (is_further ? out.mutable_further_slot_lsn() : out.mutable_slot_lsn())->Add(raw(slot.lsn));
         }
 }
 
+template <class Names, class Lsns> bool get_slots(const Names &names, const Lsns &lsns, std::vector<OuterSlot> &out) {
+    if (names.size() != lsns.size() || out.size() + static_cast<std::size_t>(names.size()) > shared_slots_max)
+        return false;
+    for (int i = 0; i < names.size(); ++i)
+        if (names[i].empty() || !codec::decode_name(names[i], out.emplace_back(OuterSlot{"", Lsn{lsns[i]}}).name))
+            return false;
+    return true;
+}
+
 bool get(const wire::Outside &in, Outside &out) {
-    const int count = in.slot_name_size();
-    if (count > static_cast<int>(outer_slots_max) || in.slot_lsn_size() != count || in.http_port() > UINT16_MAX)
+    if (in.http_port() > UINT16_MAX)
         return false;
     out.archived = {static_cast<Timeline>(in.archived_timeline()), static_cast<Lsn>(in.archived_lsn())};
     out.http_port = static_cast<std::uint16_t>(in.http_port());
@@ -160,23 +176,22 @@ bool get(const wire::Outside &in, Outside &out) {
     for (const std::uint64_t result : in.schema_results())
         if (out.schema && out.schema->size() < schema_results_max)
             out.schema->push_back({static_cast<std::uint32_t>(result >> 32), static_cast<std::uint32_t>(result)});
-    const auto keys = [](const auto &all) { return std::vector<std::uint32_t>(all.begin(), all.begin() + std::min<int>(all.size(), slot_keys_max)); };
-    out.logical_slots = {keys(in.failover_slots()), in.slots_at_risk(), keys(in.slot_copies()), in.synchronizes_slots()};
+    const auto keys = [](const auto &all) { return std::vector<std::uint32_t>(all.begin(), all.begin() + std::min<int>(all.size(), shared_slots_max)); };
+    out.logical_slots = {keys(in.failover_slots()), in.slots_at_risk(), keys(in.slot_copies()), in.synchronizes_slots(),
+                         {}, in.slots_lost(), in.accepts_slot_risk(), in.catalog_xmin()};
+    if (in.has_slot_digest())
+        out.logical_slots.digest = in.slot_digest();
+    for (const std::string &name : in.remembered_slots())
+        if (out.logical_slots.remembered.size() < shared_slots_max && !codec::decode_name(name, out.logical_slots.remembered.emplace_back()))
+            return false;
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
         out.switchover->ends_lock_holders = switchover.ends_lock_holders();
         if (switchover.has_refusal())
             out.switchover->refusal = switchover.refusal().substr(0, relayed_refusal_bytes_max);
     }
-    if (in.slots_known())
-        out.slots.emplace(static_cast<std::size_t>(count));
-    for (int i = 0; i < count && out.slots; ++i) {
-        OuterSlot &slot = (*out.slots)[static_cast<std::size_t>(i)];
-        slot.lsn = static_cast<Lsn>(in.slot_lsn(i));
-        if (in.slot_name(i).empty() || !codec::decode_name(in.slot_name(i), slot.name))
-            return false;
-    }
-    return true;
+    return !in.slots_known() || (get_slots(in.slot_name(), in.slot_lsn(), out.slots.emplace()) &&
+                                 get_slots(in.further_slot_name(), in.further_slot_lsn(), *out.slots));
 }
 
 template <typename Wire> bool hear_outside(const Wire &heartbeat, NodeId from) {

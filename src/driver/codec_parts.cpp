@@ -221,6 +221,7 @@ void put(wire::Fitness &out, const Fitness &in) {
     out.set_cannot_serve(!in.can_serve);
     out.set_flush_unproven(in.flush_unproven);
     out.set_schema_unchecked(in.schema_unchecked);
+    out.set_missing_slots(in.missing_slots);
     out.set_candidacy(static_cast<std::uint32_t>(in.candidacy));
     out.set_promotion_ms(static_cast<std::uint32_t>(std::min<std::int64_t>(in.promotion_time / std::chrono::milliseconds(1), UINT32_MAX)));
 }
@@ -233,6 +234,7 @@ bool get(const wire::Fitness &in, Fitness &out) {
     out.can_serve = !in.cannot_serve();
     out.flush_unproven = in.flush_unproven();
     out.schema_unchecked = in.schema_unchecked();
+    out.missing_slots = in.missing_slots();
     out.promotion_time = std::chrono::milliseconds(in.promotion_ms());
     return decode_enum(in.candidacy(), Candidacy::impossible, out.candidacy);
 }

@@ -62,17 +62,31 @@ struct SharedReadiness {
     bool operator==(const SharedReadiness &) const = default;
 };
 
-inline constexpr std::size_t slot_keys_max = 128;
+// So many slots fit into a heartbeat. Any further slot has no copy, as far as the primary knows.
+inline constexpr std::size_t shared_slots_max = 500;
 
-// A member's logical replication slots, by their keys (server/shared/logical_slots.hpp).
+// A member's replication slots. A key stands for a name (server/shared/slot_lists.hpp).
 struct SharedSlots {
-    // Primary only. `at_risk` names the slots that a failover may lose.
+    // Primary only: the logical slots that standbys can copy, and the names of the slots that a failover may lose.
     std::vector<std::uint32_t> for_failover{};
     std::string at_risk{};
 
-    // Standby only.
+    // Standby only: its finished copies, and whether it copies logical slots.
     std::vector<std::uint32_t> copies{};
     bool synchronizes = false;
+
+    // The slots that the primary has or has lost, apart from those in Outside::slots.
+    std::vector<std::string> remembered{};
+
+    // Primary only: the names of the lost slots, and whether pg_ha.ignored_checks accepts `at_risk`.
+    std::string lost{};
+    bool accepts_risk = false;
+
+    // The oldest catalog rows that the primary must keep for this standby.
+    std::uint32_t catalog_xmin = 0;
+
+    // Of the positions of the primary's logical slots, as this member last saw them. Release 1.6 sends none.
+    std::optional<std::uint32_t> digest{};
 
     bool operator==(const SharedSlots &) const = default;
 };
@@ -123,6 +137,7 @@ public:
     const Outside &own() const { return own_; }
     void heard(NodeId member, Outside said);
     Outside said_by(NodeId member) const;
+    bool has_heard(NodeId member) const { return others_.contains(member); }
 
 private:
     Outside own_;

@@ -255,6 +255,13 @@ constexpr SlotMetric slot_metrics[] = {
      [](const HttpKeptWal &k) { return static_cast<double>(k.limit_bytes); }},
 };
 
+void add_slots(Text &text, const HttpView &view, const char *name, const char *help, bool HttpKeptWal::*is_wanted) {
+    text.begin(name, "gauge", help);
+    for (const HttpKeptWal &kept : view.kept_wal)
+        if (kept.*is_wanted)
+            text.add(1, label("slot", kept.slot));
+}
+
 template <class Metrics, class Things, class Labels>
 void add_family(Text &text, const Metrics &family, const Things &things, Labels labels) {
     for (const auto &metric : family) {
@@ -347,6 +354,8 @@ std::string metrics_text(const HttpView &view) {
     add_family(text, slot_metrics, view.kept_wal, [](const HttpKeptWal &k) {
         return label("slot", k.slot) + label("member", k.member) + label("state", k.state);
     });
+    add_slots(text, view, "pg_ha_slot_at_risk", "A replication slot that a failover may lose.", &HttpKeptWal::is_at_risk);
+    add_slots(text, view, "pg_ha_slot_lost", "A replication slot that was lost with a former primary.", &HttpKeptWal::is_lost);
     text.begin("pg_ha_failovers_total", "counter", "Failovers that this server has seen since it was started.");
     for (const auto &[cause, count] : view.failovers)
         text.add(static_cast<double>(count), label("cause", cause));

@@ -60,6 +60,7 @@ struct HttpLink { // from this server
 struct HttpKeptWal {
     std::string slot, member, state; // member: empty for the archive and for others
     std::uint64_t bytes = 0, limit_bytes = 0;
+    bool is_at_risk = false, is_lost = false;
 };
 
 struct HttpRejoin {

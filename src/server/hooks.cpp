@@ -151,7 +151,6 @@ void on_log_message(ErrorData *message) {
     ask_for_workers(message);
     notice_damage(message);
     keep_stream_error(message);
-    note_copy_ahead(message);
 }
 
 // ---- logins ----
@@ -165,6 +164,7 @@ void on_authentication(Port *port, int status) {
     limit_held_clients(port, status);
     admission_at_login(port, status);
     sync_rule_at_login(port, status);
+    watch_logical_stream(); // after the router's part, which also replaces the methods that send messages
     config::after_authentication(port, status);
     replace_quit_handler();
 }
@@ -239,6 +239,7 @@ constexpr std::array<UtilityWrapper, 11> utility_wrappers = {
     if (is_call) {
         check_caller_of(object);
         note_signal_function(object);
+        before_decoding_function(object);
         decline_function_unless_read(object); // before the fence, as for a query
     }
     if (previous.object_access != nullptr)

@@ -73,7 +73,8 @@ void register_workers() {
                     BgWorkerStart_ConsistentState);
     register_worker("pg_ha events", "pg_ha_events_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     if (failover_slots_possible())
-        register_worker("pg_ha subscribers", "pg_ha_subscribers_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
+        register_worker("pg_ha subscribers", "pg_ha_subscribers_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
+                        BgWorkerStart_ConsistentState);
     if (guc_http_port != 0) {
         create_sample_store();
         register_worker("pg_ha http", "pg_ha_http_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);

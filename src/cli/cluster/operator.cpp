@@ -186,10 +186,10 @@ void tell_slots(Cluster &cluster, Session &session, const Address &successor, Fo
         const std::string lost = lost_slots(cluster, session, {successor}).names;
         forecast.json["lost_slots"] = split_list(lost);
         if (!lost.empty())
-            forecast.text << "  logical replication slots that would be lost: " << lost << "\n";
+            forecast.text << "  replication slots that would be lost: " << lost << "\n";
     } catch (const Failure &failure) { // it need not let this role in
         forecast.json["lost_slots"] = nullptr;
-        forecast.text << "  logical replication slots may be lost: " << successor.name << " could not be queried for its copies: " << failure.what() << "\n";
+        forecast.text << "  replication slots may be lost: " << successor.name << " could not be queried for its copies: " << failure.what() << "\n";
     }
 }
 
@@ -296,7 +296,7 @@ void set_if_known(Session &session, const char *name, const char *value) {
     session.ask("SELECT pg_catalog.set_config(name, $2, false) FROM pg_catalog.pg_settings WHERE name = $1", {name, value});
 }
 
-// The server checks the logical slots. On a terminal, its refusal becomes a question.
+// The server checks the slots. On a terminal, its refusal becomes a question.
 bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *operation, const std::string &to, const SwitchoverOptions &options) {
     set_if_known(primary.session, "pg_ha.refuse_slot_loss", options.accepts_slot_loss ? "off" : "on");
     try {
@@ -305,9 +305,10 @@ bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *o
         if (failure.sqlstate() != sqlstate::slots_lost)
             throw;
         try {
-            Consent{}.require(std::string(failure.what()) + "\nSwitch over anyway?");
+            if (!survives_unknown_to_primary(cluster, primary.session))
+                Consent{}.require(std::string(failure.what()) + "\nSwitch over anyway?");
         } catch (const Failure &) {
-            throw Failure(failure.what(), primary.name + " remains the primary, because that was not confirmed. To give the slots up, add --accept-slot-loss.");
+            throw Failure(failure.what(), primary.name + " remains the primary, because that was not confirmed. Drop a slot that is no longer used. To give the slots up, add --accept-slot-loss.");
         }
     }
     set_if_known(primary.session, "pg_ha.refuse_slot_loss", "off");

@@ -25,6 +25,8 @@ constexpr ReasonForms reason_forms[] = {
     {Reason::link_refused, "link_refused", "its address answers, but"},
     {Reason::delayed, "delayed", "delayed standby"},
     {Reason::awaits_delay, "awaits_delay", "streams after its delay"},
+    {Reason::slots_at_risk, "slots_at_risk", "a failover may lose these"},
+    {Reason::slots_lost, "slots_lost", "were lost with a former primary"},
 };
 
 } // namespace

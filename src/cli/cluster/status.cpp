@@ -299,6 +299,10 @@ Health judge(const View &view) {
         const bool is_primary = members.is_true(row, "is_primary");
         if (members.is_true(row, "fenced"))
             degraded(name + " is fenced by an operator");
+        if (has_reason(members, row, Reason::slots_lost))
+            degraded("replication slots were lost", false);
+        if (has_reason(members, row, Reason::slots_at_risk))
+            degraded("a failover may lose replication slots", false);
         if (liveness != "alive")
             degraded(name + " is " + (liveness.empty() ? "not known to be alive" : liveness));
         else if (has_reason(members, row, Reason::awaits_delay))

@@ -15,7 +15,7 @@ struct SwitchoverOptions {
     void declare(CommandLine &line) {
         line.flag("end-lock-holders", ends_lock_holders,
                   "switch over even if that ends routed transactions with advisory or table locks");
-        line.flag("accept-slot-loss", accepts_slot_loss, "switch over even if logical replication slots are lost");
+        line.flag("accept-slot-loss", accepts_slot_loss, "switch over even if replication slots are lost");
     }
 
     void declare_for_restart(CommandLine &line) {

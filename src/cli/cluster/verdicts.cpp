@@ -60,9 +60,8 @@ constexpr DefectHint defect_hints[] = {
                           "the primary, rebuild the indexes of text columns."},
     {"copy_running", "Stop the server at that address. If it is meant to replace the member, open its pg_ha.port to "
                      "the primary, or run \"pg_hactl remove\" for the old member."},
-    {"lacks_slots", "After a change of primary, a copy needs some seconds. If this lasts, start the slot's consumer, "
-                    "end long and prepared transactions, and run \"pg_hactl config set sync_replication_slots=on "
-                    "hot_standby_feedback=on\"."},
+    {"lacks_slots", "After a change of primary, a copy needs some seconds. If this lasts, that member's reason in "
+                    "ha_members says why. After a re-clone, start the slot's consumer."},
     {"not_checked", "If no worker slot is free, raise max_worker_processes on all members, and run \"pg_hactl restart "
                     "--rolling\". Otherwise its log says why."},
 };

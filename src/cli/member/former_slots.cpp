@@ -13,7 +13,7 @@ namespace pg_ha::cli {
 
 namespace {
 
-// Leaves out the copies that PostgreSQL synchronizes.
+// Leaves out the copies of the primary's logical slots.
 bool is_unused_slot(Session &server, const std::string &name) {
     return server
                .ask("SELECT FROM pg_catalog.pg_replication_slots s WHERE slot_name = $1 AND NOT active"
@@ -80,14 +80,12 @@ void clear_former_slots(const LocalServer &server, const FormerSlots &former, bo
 }
 
 void warn_of_logical_slots(Session &primary) {
-    const bool copies = primary.version() >= 170000;
-    const std::string names = primary.value(
-        std::string("SELECT pg_catalog.string_agg(slot_name, ', ' ORDER BY slot_name)"
-                    " FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary") +
-        (copies ? " AND NOT (failover AND pg_catalog.current_setting('sync_replication_slots')::bool)" : ""));
-    if (!names.empty())
+    const std::string names =
+        primary.value("SELECT pg_catalog.string_agg(slot_name, ', ' ORDER BY slot_name)"
+                      " FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary");
+    if (!names.empty() && primary.version() < 170000)
         std::cerr << "WARNING:  a failover or switchover will lose these logical replication slots: " << names
-                  << "\nHINT:  pg_ha copies only failover slots, from PostgreSQL 17 on. A standby that joins gives up "
+                  << "\nHINT:  pg_ha copies logical slots from PostgreSQL 17 on. A standby that joins gives up "
                      "Patroni's copies. See docs/replication-slots.md.\n";
 }
 

@@ -433,7 +433,6 @@ Action leave_command(CommandLine &line) {
                        "4 invalid command line.",
     });
     options.directory = absolute_if_given(options.directory);
-    options.switchover.accepts_slot_loss |= options.consent.yes;
     return [options] { return run_leave(options); };
 }
 

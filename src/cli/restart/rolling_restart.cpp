@@ -229,7 +229,7 @@ void RollingRestart::print_plan(const Survey &survey) {
                 << "  a lower limit needs a restart of the primary without a switchover; writes stop until it is back"
                 << std::endl;
         else if (const std::string lost = step ? slots_lost_in_failover(cluster_).names : ""; !lost.empty())
-            std::cout << "  logical replication slots that would be lost with the switchover: " << lost << std::endl;
+            std::cout << "  replication slots that would be lost with the switchover: " << lost << std::endl;
     }
 }
 
@@ -276,6 +276,8 @@ bool RollingRestart::restart_in_place(const Address &address, bool lower_limits)
     bool is_sent = false;
     try {
         cluster_.call(member, "checkpoint"); // shortens the shutdown
+        if (options_.switchover.accepts_slot_loss)
+            member.session.ask("SET pg_ha.refuse_slot_loss = off");
         std::cout << "restarting " << address.name << " in place" << (lower_limits ? ", as the primary" : "")
                   << std::endl;
         is_sent = true;

@@ -21,8 +21,9 @@ TEST(SuccessorOrder, FitnessComesBeforePriorityAndPriorityBeforeMinorDefects) {
         {id(6), 100, verdict_with({Defect::cannot_archive})},
         {id(5), 100, verdict_with({Defect::cannot_archive, Defect::would_not_start})},
         {id(4), 100, verdict_with({Defect::certificate_expired})},
-        {id(10), 100, verdict_with({Defect::lacks_slots, Defect::cannot_archive})},
         {id(11), 250, assess({.probes = {.schema_unchecked = true}, .standby = true})},
+        {id(10), 260, verdict_with({Defect::lacks_slots})},
+        {id(13), 270, assess({.probes = {.missing_slots = 2}, .standby = true})},
         {id(12), 300, verdict_with({Defect::disk_full})},
         {id(1), 600, verdict_with({Defect::disk_hangs})},
         {id(3), 500, verdict_with({Defect::collation_differs})},
@@ -42,6 +43,18 @@ TEST(SuccessorOrder, AMemberThatIsFarBehindOrSlowIsNotWorthWaitingFor) {
     flawless.position = flawed.position;
     flawless.fitness.promotion_time = seconds(60);
     EXPECT_FALSE(is_worth_waiting_for(flawless, flawed));
+}
+
+TEST(SuccessorOrder, TheMemberWithMoreSlotsIsWorthWaitingForWhateverElseItLacks) {
+    const Fitness without_slot = assess({.probes = {.missing_slots = 1}, .standby = true});
+    Successor preferred = {id(1), 101, without_slot, position(1, relayed_bytes_max + 1)};
+    const Fitness flawed = verdict_with({Defect::schema_fails, Defect::config_differs});
+    const Successor with_slot = {id(2), 100, flawed, position(1, 1)};
+    EXPECT_TRUE(is_worth_waiting_for(with_slot, preferred));
+    EXPECT_FALSE(is_worth_waiting_for(preferred, with_slot));
+    preferred.fitness =
+        assess({.probes = {.ignored = bit_of(Defect::lacks_slots), .missing_slots = 1}, .standby = true});
+    EXPECT_FALSE(is_worth_waiting_for(with_slot, preferred));
 }
 
 TEST(SuccessorOrder, AnUncheckedMemberWaitsForACheckedOne) {

@@ -451,10 +451,10 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         EXPECT_EQ(heard(tried).schema, std::vector(std::min(count, schema_results_max), SchemaResult{0xF0000001, outcome_unfinished}));
     }
     Outside copying;
-    copying.logical_slots = {{1, 0xF0000001}, "feed", std::vector<std::uint32_t>(slot_keys_max, 7), true};
+    copying.logical_slots = {{1, 0xF0000001}, "feed", std::vector<std::uint32_t>(shared_slots_max, 7), true, {"feed", "gone"}, "gone", true, 731, 0};
     EXPECT_EQ(heard(copying).logical_slots, copying.logical_slots);
     copying.logical_slots.copies.push_back(8);
-    EXPECT_EQ(heard(copying).logical_slots.copies.size(), slot_keys_max);
+    EXPECT_EQ(heard(copying).logical_slots.copies.size(), shared_slots_max);
     Outside checked;
     checked.readiness = {{london}, {0, 1, 65535}, 7, true};
     EXPECT_EQ(heard(checked).readiness, checked.readiness);
@@ -474,7 +474,8 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
     measured.resources.age_s = 3;
     EXPECT_EQ(heard(measured).resources, measured.resources);
     EXPECT_TRUE(heard({}).resources.empty()) << "an earlier release sends no report";
-    EXPECT_EQ(heard({{}, std::vector<OuterSlot>(outer_slots_max, {"x", Lsn{1}})}).slots->size(), outer_slots_max);
+    const Outside longest = {{}, std::vector<OuterSlot>(shared_slots_max, {std::string(63, 'x'), Lsn{1}})};
+    EXPECT_EQ(heard(longest).slots, longest.slots);
 }
 
 } // namespace

@@ -6,7 +6,9 @@
 
 #include "pool_check.hpp"
 #include "shared/compat.hpp"
+#include "shared/entry.hpp"
 #include "shared/health.hpp"
+#include "shared/logical_slots.hpp"
 #include "shared/shmem.hpp"
 #include "tls_files.hpp"
 
@@ -229,6 +231,23 @@ double certificate_left(HealthRow *row) {
     return std::fmin(std::fmin(for_members, for_clients), witness_certificate_left(row));
 }
 
+double slots_at_risk(HealthRow *row) {
+    static Standstill risk;
+    OwnSlotsHead own = {};
+    (void)run_cpp([&own] { own = own_slots().head; });
+    if (risk.seconds(own.at_risk_count > 0, 0) >= 10)
+        snprintf(row->problem, sizeof(row->problem), "a failover may lose these replication slots: %.110s", own.at_risk);
+    return own.is_primary ? own.at_risk_count : NAN;
+}
+
+double slots_lost(HealthRow *row) {
+    OwnSlotsHead own = {};
+    (void)run_cpp([&own] { own = own_slots().head; });
+    if (own.lost_count > 0)
+        snprintf(row->problem, sizeof(row->problem), "these replication slots were lost with a former primary: %.100s", own.lost);
+    return own.is_primary ? own.lost_count : NAN;
+}
+
 struct Check {
     const char *name;
     double (*look)(HealthRow *row); // NAN: does not apply here
@@ -250,6 +269,10 @@ constexpr Check checks[] = {
      "Renew ssl_cert_file (for clients, or of a witness) or pg_ha.ssl_cert_file. The member loads the new files, or logs why not."},
     {"pool_starvation_seconds", pool_starvation,
      "See ha_pooled_backends. List a library without session state in pg_ha.repeatable_libraries, or raise max_connections and --max-backends."},
+    {"slots_at_risk", slots_at_risk,
+     "See ha_slots. Logical slots survive from PostgreSQL 17 on. To accept the risk, add slots_at_risk to pg_ha.ignored_checks."},
+    {"slots_lost", slots_lost,
+     "Switch over to a standby that has a copy. Or create each slot again, and reload its consumer. Or run SELECT ha_forget_slot('NAME')."},
 };
 static_assert(std::size(checks) == ha_checks_max);
 static_assert(std::string_view(checks[ha_wal_stall_row].name) == "wal_stall_seconds");

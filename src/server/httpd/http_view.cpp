@@ -162,7 +162,7 @@ std::optional<HttpBackups> backups_of(const BackupStatus &status) {
 } // namespace
 
 ServerView::ServerView()
-    : snapshot_(std::make_unique<Snapshot>()), slots_(std::make_unique<SlotTable>()), taken_ns_(boot_now_ns()) {
+    : snapshot_(std::make_unique<Snapshot>()), taken_ns_(boot_now_ns()) {
     view_.server_version = PG_VERSION_NUM;
     view_.started = seconds_of(PgStartTime);
     view_.node_name = guc_node_name;
@@ -247,12 +247,8 @@ void ServerView::copy_members() {
 
 void ServerView::copy_kept_wal() {
     view_.kept_wal.clear();
-    if (!read_slots(slots_.get()))
-        return;
-    for (int i = 0; i < slots_->count; i++) {
-        const SlotRow &row = slots_->rows[i];
-        view_.kept_wal.push_back({row.slot_name, row.name, row.state, row.bytes, row.limit_bytes});
-    }
+    for (const SlotRow &row : read_slots().rows)
+        view_.kept_wal.push_back({row.slot_name, row.name, row.state, row.bytes, row.limit_bytes, row.is_at_risk, row.is_lost});
 }
 
 void ServerView::copy_rejoins() {

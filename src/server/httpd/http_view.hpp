@@ -30,7 +30,6 @@ private:
 
     HttpView view_;
     std::unique_ptr<Snapshot> snapshot_;
-    std::unique_ptr<SlotTable> slots_;
     uint32 version_ = 0; // of the snapshot that view_ has
     uint64 taken_ns_;    // BOOTTIME of that; before the first one, of this object
     uint64 looked_around_ns_ = 0;

@@ -48,23 +48,6 @@ std::uint64_t segment_of(Lsn lsn) {
     return raw(lsn) / static_cast<uint64>(wal_segment_size);
 }
 
-std::uint64_t first_segment_in_directory() {
-    XLogSegNo first = PG_UINT64_MAX;
-    guarded([&first] {
-        DIR *directory = AllocateDir(XLOGDIR);
-        while (const dirent *entry = ReadDir(directory, XLOGDIR)) {
-            TimeLineID timeline;
-            XLogSegNo segment;
-            if (!IsXLogFileName(entry->d_name))
-                continue;
-            XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
-            first = Min(first, segment);
-        }
-        FreeDir(directory);
-    });
-    return first == PG_UINT64_MAX ? 0 : first;
-}
-
 std::vector<Segment> segments_of(const History &history) {
     std::vector<Segment> segments;
     const std::vector<std::string> found = names_in(status_directory);

@@ -19,7 +19,6 @@ struct Segment {
 };
 
 std::uint64_t segment_of(Lsn lsn);
-std::uint64_t first_segment_in_directory(); // in pg_wal; 0: there is none
 
 // The WAL files of this history that are whole, oldest first, up to the last that PostgreSQL has meant for the archive:
 // after it come the one that is being written, and those that wait to be written.

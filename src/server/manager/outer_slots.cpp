@@ -4,13 +4,13 @@
 // standby has a slot of that name there (src/core/outer_slots.hpp), so pg_receivewal or Barman go on with the next
 // primary.
 //
-// A logical one would keep WAL on a former primary, and hold back vacuum on the new one.  So it is dropped there once another
-// primary is heard, and people are told what was lost.  Not before: the same server may be elected again.
+// From 17 on, standbys copy the logical ones (stream/slot_copies.cpp), and those of a former primary become copies. Before 17,
+// one would keep WAL on a former primary.  So it is dropped there once another primary is heard, and people are told what was
+// lost.  Not before: the same server may be elected again.
 //
 // From 16 on PostgreSQL decodes on standbys, too.  A slot there stays right through promotion and demotion: the catalog rows
 // that it needs are there, or replay finds that the primary has removed them, and gives the slot up.  So whoever reads from this
-// very server, whatever its role is, has some time to come back, and keeps the slot.  From 17 on PostgreSQL copies
-// those that are made for it (failover_slots.cpp), and needs the name at once.
+// very server, whatever its role is, has some time to come back, and keeps the slot.
 //
 // Must never drop or move a slot on a primary, a physical one that is in use, or one that somebody has made on a standby.  The
 // exception are copies that nobody renews any more: PostgreSQL lets nobody else drop them, and they would fill the disk.
@@ -24,6 +24,9 @@
 #include "shared/marks.hpp"
 #include "stream/failover_slots.hpp"
 #include "shared/slots.hpp"
+#include "probes/ignored_checks.hpp"
+#include "slot_memory.hpp"
+#include "stream/slot_copies.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -39,58 +42,33 @@ extern "C" {
 #include <map>
 #include <optional>
 #include <span>
+#include <utility>
 
 namespace pg_ha {
 
 namespace {
 
 constexpr uint64 reader_decides_ns = UINT64CONST(20000000000);
-constexpr int copier_missing_max = 40, copier_missing_alarm = 30; // looks
-constexpr char conflict_slot[] = "pg_conflict_detection";
 
-struct Found {
-    ReplicationSlotPersistentData data;
-    pid_t user; // 0: nobody uses it
-};
-
-bool is_outer(const ReplicationSlotPersistentData &data) {
-    return data.persistency == RS_PERSISTENT && strncmp(NameStr(data.name), "pg_ha_", 6) != 0 &&
-           strcmp(NameStr(data.name), conflict_slot) != 0; // PostgreSQL's own, from 19 on: each primary makes it anew
-}
-
-// mark: the physical ones are from a time as a primary, so a standby may move and drop them.
-std::vector<Found> find_outer_slots(bool mark) {
-    std::vector<Found> slots(static_cast<std::size_t>(max_replication_slots));
-    Found *next = slots.data();
-    guarded([&next, mark] {
+// of_primary: they are from a time as a primary, so a standby may move and drop them.
+void mark_outer_slots(bool standby, bool of_primary) {
+    guarded([=] {
         bool marked = false;
-        LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-        for (int i = 0; i < max_replication_slots; i++) {
-            ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
-            if (!slot->in_use || !is_outer(slot->data))
-                continue;
-            SpinLockAcquire(&slot->mutex);
-            if (mark)
-                forget_that_copied(slot);
-            if (RecoveryInProgress() && SlotIsPhysical(slot)) // whoever uses it does so on the primary
+        for_each_slot([&](ReplicationSlot *slot) {
+            if (!is_of_user(slot->data))
+                return;
+            if (standby && SlotIsLogical(slot) && failover_slots_possible() && (of_primary || is_failover_slot(slot->data)))
+                mark_for_failover(slot, true);
+            if (standby && SlotIsPhysical(slot)) // whoever uses it does so on the primary
                 never_idle(slot);
-            if (mark && SlotIsPhysical(slot) && NameStr(slot->data.plugin)[0] == '\0') {
+            if (of_primary && SlotIsPhysical(slot) && NameStr(slot->data.plugin)[0] == '\0') {
                 namestrcpy(&slot->data.plugin, carried_mark);
                 slot->just_dirtied = slot->dirty = marked = true;
             }
-            *next++ = {slot->data, user_of(slot)};
-            SpinLockRelease(&slot->mutex);
-        }
-        LWLockRelease(ReplicationSlotControlLock);
+        });
         if (marked)
             save_slots();
     });
-    slots.resize(static_cast<std::size_t>(next - slots.data()));
-    return slots;
-}
-
-bool is_logical(const Found &slot) {
-    return slot.data.database != InvalidOid;
 }
 
 std::string database_name(Oid database) {
@@ -108,68 +86,58 @@ std::string database_name(Oid database) {
 
 // ---- on a primary ------------------------------------------------------------------------------------------------
 
-// The voters that have no finished copy.  Such a copy needs several records of the running transactions, which the slot's
-// consumer has read.
-std::string successors_without(const Found &slot, const Snapshot &snapshot, bool &needs_record) {
+void add_name(std::string &names, const std::string &name) { names.append(names.empty() ? "" : ", ").append(name); }
+
+// The voters that an election may promote, and that have no finished copy.
+std::string successors_without(const UserSlot &slot, const Snapshot &snapshot, const HeardSlots &heard) {
     std::string names;
-    for (const MemberRow &member : std::span(snapshot.members, static_cast<std::size_t>(snapshot.member_count))) {
-        const SlotCopy copy = member.self || strcmp(member.kind, "data") != 0 ? SlotCopy::finished : copy_on(member, slot.data);
-        if (copy != SlotCopy::finished && member.voter)
-            names.append(names.empty() ? "" : ", ").append(member.name);
-        needs_record = needs_record || (copy == SlotCopy::under_way && member.streaming && slot.user != 0);
-    }
+    for (const MemberRow &member : std::span(snapshot.members, static_cast<std::size_t>(snapshot.member_count)))
+        if (!member.self && member.voter && member.priority > 0 && strcmp(member.kind, "data") == 0 &&
+            !(member.resources[Resource::apply_delay] > 0) && copy_on(member, slot, heard) != SlotCopy::finished)
+            add_name(names, member.name);
     return names;
 }
 
-// Returns the names of the logical slots that a failover may lose.
-std::string tell_slots(const std::vector<Found> &slots, const Snapshot &snapshot, const RetentionSight &sight, OuterSlotReport &report) {
-    static bool warned = false;
-    OuterSlotTable table;
-    memset(&table, 0, sizeof(table));
-    table.known = true;
-    std::string logical, at_risk;
-    bool needs_record = false;
-    for (const Found &slot : slots) {
+OwnSlots slots_of_primary(const std::vector<UserSlot> &slots, const HeardSlots &heard, const Snapshot &snapshot, const RetentionSight &sight,
+                          OuterSlotReport &report) {
+    static OwnSlots before; // no standby can have a physical slot that no heartbeat has named yet
+    OwnSlots own = {{.is_primary = true, .synchronizes = failover_slots_possible()}};
+    own.head.accepts_risk = std::ranges::count(check_names_in(guc_ignored_checks), "slots_at_risk") > 0;
+    std::string at_risk, lost;
+    for (const UserSlot &slot : slots) {
         const auto from = static_cast<Lsn>(slot.data.restart_lsn);
-        RetentionRow row = from == Lsn::none ? RetentionRow{} : outer_row(from, sight);
-        row.slot = NameStr(slot.data.name);
-        if (is_logical(slot)) {
+        RetentionRow &row = report.rows.emplace_back(from == Lsn::none ? RetentionRow{} : outer_row(from, sight));
+        row.slot = slot.name();
+        const bool counts = slot.is_lasting() && (slot.is_logical() || has_note(before.rows, 0, SlotKind::physical, slot_key(slot.name())));
+        const std::string without = counts ? successors_without(slot, snapshot, heard) : "";
+        if (slot.is_logical()) {
             row.state = Retention::none;
-            const bool copied = is_failover_slot(slot.data) && slots_are_copied();
-            const std::string without = is_lasting_logical(slot.data) ? successors_without(slot, snapshot, needs_record) : "";
-            row.reason = !copied           ? "logical: it does not survive a failover"
-                         : without.empty() ? "logical: it survives a failover to a standby that has synchronized it"
-                                           : "logical: it does not survive a failover to " + without;
-            if (!copied && is_lasting_logical(slot.data))
-                logical += (logical.empty() ? "" : ", ") + row.slot;
-            if (!without.empty())
-                at_risk += (at_risk.empty() ? "" : ", ") + row.slot;
-        } else if (table.count == ha_outer_slots_max) {
-            row.state = Retention::none;
-            row.reason = "no standby has it: there are more than " + std::to_string(ha_outer_slots_max) + " slots";
-        } else {
-            OuterSlotRow *out = &table.rows[table.count++];
-            strlcpy(out->name, NameStr(slot.data.name), sizeof(out->name));
-            out->lsn = slot.data.restart_lsn;
+            row.reason = !failover_slots_possible() || !counts ? "logical: it does not survive a failover"
+                         : without.empty()                     ? "logical: it survives a failover"
+                                                               : "logical: it does not survive a failover to " + without;
+        } else if (!without.empty() && row.reason.empty()) {
+            row.reason = "it does not survive a failover to " + without;
         }
-        report.rows.push_back(std::move(row));
+        if (!without.empty()) {
+            add_name(at_risk, row.slot);
+            row.is_at_risk = !own.head.accepts_risk;
+            own.head.at_risk_count += row.is_at_risk ? 1 : 0;
+        }
+        if (slot.is_lasting())
+            own.rows.push_back(slot_note(slot.is_logical() ? SlotKind::logical : SlotKind::physical, slot.name(), slot.is_logical() ? 0 : raw(from)));
     }
-    shared->outer_slots.write(table);
-    if (!logical.empty() && !warned)
-        report.events.push_back("logical replication slots do not survive a failover: " + logical);
-    warned = !logical.empty();
-    if (needs_record && strcmp(snapshot.role, "primary") == 0 && !snapshot.handing_over)
-        guarded([] { log_standby_snapshot(); });
-    return at_risk;
+    for (const std::string &name : remember_as_primary(slots, heard)) {
+        add_name(lost, name);
+        own.head.lost_count++;
+        own.rows.push_back(slot_note(SlotKind::lost, name.c_str()));
+        report.rows.push_back({.name = "", .slot = name, .reason = "it was lost with a former primary", .is_lost = true});
+    }
+    strlcpy(own.head.at_risk, shortened(at_risk, sizeof(own.head.at_risk) - 1).c_str(), sizeof(own.head.at_risk));
+    strlcpy(own.head.lost, shortened(lost, sizeof(own.head.lost) - 1).c_str(), sizeof(own.head.lost));
+    return before = own;
 }
 
 // ---- on a standby ------------------------------------------------------------------------------------------------
-
-bool primary_is_heard(const Snapshot &snapshot) {
-    return std::any_of(snapshot.members, snapshot.members + snapshot.member_count, [](const MemberRow &row) {
-        return row.is_primary && !row.self && !row.in_recovery && strcmp(row.liveness, "alive") == 0;
-    });
-}
 
 // Only the launcher of a primary advances or drops this slot. On a former primary, its xmin would stop vacuum on the new
 // one, through hot_standby_feedback. After a promotion, the launcher sets xmin again.
@@ -197,16 +165,17 @@ void end_user(pid_t user) {
 }
 
 // False: it could not be done.
-bool drop_logical(const Found &slot, const char *why, OuterSlotReport &report) {
+bool drop_logical(const UserSlot &slot, const char *why, OuterSlotReport &report) {
     end_user(slot.user);
     const std::string what = std::string("logical replication slot ") + NameStr(slot.data.name) + " (confirmed up to " +
                              to_string(static_cast<Lsn>(slot.data.confirmed_flush)) + ", plugin " +
                              NameStr(slot.data.plugin) + ", database " + database_name(slot.data.database) + ")";
-    if (const std::string error = drop_slot(NameStr(slot.data.name)); !error.empty())
+    const std::string error = drop_slot(NameStr(slot.data.name));
+    if (!error.empty())
         report.alarm = "cannot drop " + what + ": " + error;
     else
         report.events.push_back("drops " + what + ": " + why);
-    return report.alarm.empty();
+    return error.empty();
 }
 
 // The logical slots that are from this server's time as primary.
@@ -216,21 +185,21 @@ struct Former {
 };
 std::map<std::string, Former> former;
 
-void find_former(const std::vector<Found> &slots) {
-    for (const Found &slot : slots)
-        if (is_logical(slot) && !is_copy(slot.data))
+void find_former(const std::vector<UserSlot> &slots) {
+    for (const UserSlot &slot : slots)
+        if (slot.is_logical() && !is_copy(slot.data))
             former[NameStr(slot.data.name)] = {slot.user != 0, 0};
 }
 
 // What somebody makes later under the same name is another one.
-void forget_dropped(const std::vector<Found> &slots) {
+void forget_dropped(const std::vector<UserSlot> &slots) {
     std::erase_if(former, [&slots](const auto &known) {
-        return std::ranges::none_of(slots, [&](const Found &slot) { return known.first == NameStr(slot.data.name) && is_logical(slot) && !is_copy(slot.data); });
+        return std::ranges::none_of(slots, [&](const UserSlot &slot) { return known.first == NameStr(slot.data.name) && slot.is_logical() && !is_copy(slot.data); });
     });
 }
 
 // A reader that looks in at this server on its way to the new primary does not stay, and one that does may still be on its way.
-std::optional<bool> has_its_reader(const Found &slot, Former &known) {
+std::optional<bool> has_its_reader(const UserSlot &slot, Former &known) {
     if (const bool used = slot.user != 0; used != known.used || known.since_ns == 0)
         known = {used, boot_now_ns()};
     if (boot_now_ns() - known.since_ns < reader_decides_ns)
@@ -239,12 +208,12 @@ std::optional<bool> has_its_reader(const Found &slot, Former &known) {
 }
 
 // False: it has to be looked at again.
-bool deal_with_logical(const Found &slot, const RetentionSight &sight, OuterSlotReport &report) {
-    const bool copy = is_copy(slot.data), for_failover = is_failover_slot(slot.data);
+bool deal_with_logical(const UserSlot &slot, const HeardSlots &heard, const RetentionSight &sight, OuterSlotReport &report) {
+    const bool copy = is_copy(slot.data);
     const auto known = former.find(NameStr(slot.data.name));
     bool decided = true;
-    if (!standbys_decode || (known != former.end() && for_failover))
-        return drop_logical(slot, for_failover && slots_are_copied() ? "it is synchronized again if the primary has it" : "this server is no longer the primary", report);
+    if (!standbys_decode || (copy && !failover_slots_possible()))
+        return drop_logical(slot, "this server is no longer the primary", report);
     if (known != former.end()) {
         const std::optional<bool> stays = has_its_reader(slot, known->second);
         if (stays == false)
@@ -255,8 +224,11 @@ bool deal_with_logical(const Found &slot, const RetentionSight &sight, OuterSlot
     }
     const auto from = static_cast<Lsn>(slot.data.restart_lsn); // none: PostgreSQL has given it up
     RetentionRow row = from == Lsn::none ? RetentionRow{} : outer_row(from, sight);
-    if (copy && !slots_are_copied() && row.state == Retention::dropped)
-        return drop_logical(slot, "this copy keeps too much WAL, and sync_replication_slots is off", report);
+    const uint32 key = slot_key(slot.name());
+    const bool is_lost = has_note(heard.rows, heard.head.primary, SlotKind::remembered, key) && !has_note(heard.rows, heard.head.primary, SlotKind::logical, key);
+    const bool is_renewed = !is_lost && (report.alarm.empty() || pg_atomic_read_u32(&shared->slot_exchange.digest) != 0);
+    if (copy && !is_renewed && row.state == Retention::dropped)
+        return drop_logical(slot, "this copy is not renewed, and keeps too much WAL", report);
     row.slot = NameStr(slot.data.name);
     row.state = from == Lsn::none ? Retention::none : Retention::following;
     row.from = from;
@@ -265,21 +237,22 @@ bool deal_with_logical(const Found &slot, const RetentionSight &sight, OuterSlot
     return decided;
 }
 
-// PostgreSQL's worker ends at its first error, and is started again every 10 s.  It may be met in between.
-bool copier_is_missing() {
-    static int missing = 0;
-    const bool there = !slots_are_copied() || pg_atomic_read_u32(&shared->slot_copier) != 0;
-    missing = there ? std::max(missing - copier_missing_max / 4, 0) : std::min(missing + 1, copier_missing_max);
-    return missing >= copier_missing_alarm;
-}
+// The physical slots here that lack WAL which the primary's slot still keeps.
+SlotNames slots_with_gap;
 
-void follow_primary(const OuterSlotTable &primary, const std::vector<Found> &slots, const RetentionSight &sight,
+// A slot that the primary has lost stays where it is.
+void follow_primary(const HeardSlots &heard, const std::vector<UserSlot> &slots, const RetentionSight &sight,
                     OuterSlotReport &report) {
     std::vector<OuterSlot> wanted;
-    for (int i = 0; i < primary.count; i++)
-        wanted.push_back({primary.rows[i].name, static_cast<Lsn>(primary.rows[i].lsn)});
+    for (const SlotNote &note : heard.rows)
+        if (note.member == heard.head.primary && note.kind == SlotKind::physical)
+            wanted.push_back({note.name.data(), static_cast<Lsn>(note.lsn)});
+    for (const UserSlot &slot : slots)
+        if (const uint32 key = slot_key(slot.name()); has_note(heard.rows, heard.head.primary, SlotKind::remembered, key) &&
+                                                      !has_note(heard.rows, heard.head.primary, SlotKind::logical, key))
+            wanted.push_back({slot.name(), static_cast<Lsn>(slot.data.restart_lsn)});
     std::vector<SlotHere> here;
-    for (const Found &slot : slots)
+    for (const UserSlot &slot : slots)
         here.push_back({NameStr(slot.data.name), static_cast<Lsn>(slot.data.restart_lsn),
                         is_invalidated(slot.data),
                         strcmp(NameStr(slot.data.plugin), carried_mark) == 0, slot.user != 0,
@@ -292,31 +265,56 @@ void follow_primary(const OuterSlotTable &primary, const std::vector<Found> &slo
         else if (!step.event.empty())
             report.events.push_back(step.event);
     }
+    slots_with_gap.clear();
+    for (const RetentionRow &row : decision.rows)
+        if (row.state == Retention::dropped)
+            slots_with_gap.insert(row.slot);
     report.rows.insert(report.rows.end(), decision.rows.begin(), decision.rows.end());
 }
 
-// The lowest keys, so that all members leave out the same slots if there are too many.
-SlotKeys keys_of(const std::vector<Found> &slots, bool (*is_wanted)(const ReplicationSlotPersistentData &)) {
-    std::vector<uint32> all;
-    for (const Found &slot : slots)
-        if (is_lasting_logical(slot.data) && is_wanted(slot.data))
-            all.push_back(slot_key(slot.data));
-    SlotKeys lowest = {};
-    lowest.count = static_cast<int32>(std::ranges::partial_sort_copy(all, lowest.keys).out - lowest.keys);
-    return lowest;
+// The primary keeps catalog rows for a voter's copies, and for a standby's own slots if hot_standby_feedback is on.
+uint32 needed_catalog_xmin() {
+    TransactionId oldest = InvalidTransactionId;
+    guarded([&oldest] {
+        for_each_slot([&oldest](const ReplicationSlot *slot) {
+            const TransactionId own = slot->effective_catalog_xmin;
+            const bool counts = is_copy(slot->data) ? guc_voter && makes_slot_copies() : hot_standby_feedback;
+            if (counts && TransactionIdIsNormal(own) && !is_invalidated(slot->data) && strncmp(NameStr(slot->data.name), "pg_ha_", 6) != 0)
+                oldest = TransactionIdOlder(oldest, own);
+        });
+    });
+    return oldest;
 }
 
-void publish_logical(const std::vector<Found> &slots, bool standby, const std::string &at_risk) {
-    LogicalSlotTable table = {};
-    (standby ? table.copies : table.for_failover) = keys_of(slots, standby ? is_copy : is_failover_slot);
-    strlcpy(table.at_risk, shortened(at_risk, sizeof(table.at_risk) - 1).c_str(), sizeof(table.at_risk));
-    table.synchronizes = slots_are_copied();
-    shared->logical_slots.write(table);
+OwnSlots slots_of_standby(const std::vector<UserSlot> &slots, const HeardSlots &heard) {
+    OwnSlots own = {{.synchronizes = makes_slot_copies(), .catalog_xmin = needed_catalog_xmin()}};
+    for (const UserSlot &slot : slots)
+        if (slot.is_lasting() && (slot.is_logical() ? is_copy(slot.data) : !slots_with_gap.contains(slot.name())))
+            own.rows.push_back(slot_note(SlotKind::copy, slot.name()));
+    for (const std::string &name : remember_as_standby(slots, heard))
+        own.rows.push_back(slot_note(SlotKind::remembered, name.c_str()));
+    return own;
 }
 
 void slots_dealt_with() {
     guarded([] { clear_mark(slots_mark); });
     pg_atomic_write_u32(&shared->slots_of_primary, 0);
+}
+
+void keep_slots_of_standby(const HeardSlots &heard, const RetentionSight &sight, OuterSlotReport &report) {
+    std::vector<UserSlot> slots = user_slots();
+    release_conflict_slot();
+    forget_dropped(slots);
+    if (Text problem; shared->slot_exchange.problem.read(&problem))
+        report.alarm = problem;
+    bool done = true;
+    for (const UserSlot &slot : slots)
+        if (slot.is_logical())
+            done = deal_with_logical(slot, heard, sight, report) && done;
+    std::erase_if(slots, [](const UserSlot &slot) { return slot.is_logical(); });
+    follow_primary(heard, slots, sight, report);
+    if (done && pg_atomic_read_u32(&shared->slots_of_primary) != 0)
+        slots_dealt_with();
 }
 
 } // namespace
@@ -325,32 +323,15 @@ OuterSlotReport keep_outer_slots(const Snapshot &snapshot, const RetentionSight 
     OuterSlotReport report;
     const bool standby = RecoveryInProgress(), of_primary = pg_atomic_read_u32(&shared->slots_of_primary) != 0;
     static bool looked_before = false; // in this process: what comes later is not from a time as a primary
-    std::vector<Found> slots = find_outer_slots(!standby || (of_primary && !looked_before));
-    if (standby && of_primary && !looked_before)
-        find_former(slots);
-    looked_before = true;
-    if (!standby) {
-        if (of_primary)
-            slots_dealt_with(); // the next start sees for itself that it was a primary
-        publish_logical(slots, false, tell_slots(slots, snapshot, sight, report));
-        return report;
-    }
-    publish_logical(slots, true, "");
-    if (!primary_is_heard(snapshot))
-        return report;
-    release_conflict_slot();
-    forget_dropped(slots);
-    bool done = true;
-    for (const Found &slot : slots)
-        if (is_logical(slot))
-            done = deal_with_logical(slot, sight, report) && done;
-    std::erase_if(slots, is_logical);
-    if (snapshot.outer_slots.known)
-        follow_primary(snapshot.outer_slots, slots, sight, report);
-    if (done && of_primary)
-        slots_dealt_with();
-    if (report.alarm.empty() && copier_is_missing())
-        report.alarm = "PostgreSQL does not synchronize logical slots from the primary: see the server log";
+    mark_outer_slots(standby, !standby || (of_primary && !looked_before));
+    if (!std::exchange(looked_before, true) && standby && of_primary)
+        find_former(user_slots());
+    const HeardSlots heard = heard_slots();
+    if (!standby && of_primary)
+        slots_dealt_with(); // the next start sees for itself that it was a primary
+    if (standby && heard.head.primary != 0)
+        keep_slots_of_standby(heard, sight, report);
+    shared->slot_exchange.own.write(standby ? slots_of_standby(user_slots(), heard) : slots_of_primary(user_slots(), heard, snapshot, sight, report));
     return report;
 }
 

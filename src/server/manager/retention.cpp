@@ -5,7 +5,8 @@
 //
 // Nobody streams through these slots.  The position that a member tells in its heartbeats moves its slot, on
 // the primary as on the other standbys.  So a slot that is missing, or that an old walsender still occupies,
-// never stands in the way of a stream, and no slot holds back vacuum by an xmin of somebody who is away.
+// never stands in the way of a stream, and no slot holds back vacuum by an xmin of somebody who is away.  On the primary,
+// a slot also has the catalog_xmin of its member's heartbeats, which keeps only catalog rows.
 //
 // Must never end the worker: what PostgreSQL refuses (all slots in use, a full disk) becomes an alarm in
 // ha_status, and is tried again.
@@ -19,6 +20,7 @@
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
 #include "outer_slots.hpp"
+#include "shared/logical_slots.hpp"
 #include "shared/slots.hpp"
 #include "shared/timeline_files.hpp"
 #include "stream/failover_slots.hpp"
@@ -37,6 +39,7 @@ extern "C" {
 
 #include <cstdio>
 #include <memory>
+#include <span>
 #include <sys/statvfs.h>
 #include <utility>
 
@@ -51,6 +54,7 @@ constexpr int slot_name_bytes = 32;
 struct Work {
     bool standby = false;
     uint64 due = 0;
+    uint32 changes = 0; // SlotExchange
     XLogSegNo oldest_found = 0; // in pg_wal, when this process began
     MemoryContext memory = nullptr;
     RetentionRule rule;
@@ -201,13 +205,11 @@ std::string carry_out_all(RetentionDecision &decision) {
 }
 
 void publish(const RetentionDecision &decision, const RetentionLimits &limits, const std::string &alarm) {
-    const auto table = std::make_unique<SlotTable>();
-    table->limit_time_s = limits.time == Duration::max() ? -1 : static_cast<int32>(limits.time / std::chrono::seconds(1));
+    SlotTable table;
+    table.head = limits.time == Duration::max() ? -1 : static_cast<int32>(limits.time / std::chrono::seconds(1));
     for (const RetentionRow &row : decision.rows) {
-        if (table->count >= static_cast<int>(lengthof(table->rows)))
-            break;
         const bool kept = row.state == Retention::following || row.state == Retention::holding;
-        SlotRow &out = table->rows[table->count++];
+        SlotRow &out = table.rows.emplace_back();
         strlcpy(out.name, row.name.c_str(), sizeof(out.name));
         char name[slot_name_bytes];
         slot_name_of(raw(row.id), &name);
@@ -215,14 +217,42 @@ void publish(const RetentionDecision &decision, const RetentionLimits &limits, c
         strlcpy(out.state, to_string(row.state), sizeof(out.state));
         out.lsn = kept ? raw(row.from) : 0;
         out.bytes = row.bytes;
+        out.is_at_risk = row.is_at_risk;
+        out.is_lost = row.is_lost;
         out.limit_bytes = row.limit_bytes;
         out.away_since_ns = row.away_since == never ? 0 : static_cast<uint64>(row.away_since.time_since_epoch().count());
         strlcpy(out.reason, row.reason.c_str(), sizeof(out.reason));
     }
-    shared->slots.write(*table);
+    shared->slots.write(table);
     Text text = {};
     strlcpy(text, alarm.c_str(), sizeof(text));
     shared->slots_alarm.write(text);
+}
+
+// A former primary keeps the values until another primary is heard, because it may be elected again.
+void keep_catalog_rows(const Snapshot &snapshot) {
+    const bool standby = RecoveryInProgress();
+    if (standby && heard_slots().head.primary == 0)
+        return;
+    guarded([&] {
+        const TransactionId next = next_transaction();
+        bool changed = false;
+        for (const MemberRow &member : std::span(snapshot.members, static_cast<std::size_t>(snapshot.member_count))) {
+            const TransactionId wanted = standby ? InvalidTransactionId : member.catalog_xmin;
+            if (wanted == unknown_catalog_xmin || TransactionIdFollows(wanted, next))
+                continue;
+            char name[slot_name_bytes];
+            slot_name_of(member.id, &name);
+            for_each_slot([&](ReplicationSlot *slot) {
+                if (slot->data.catalog_xmin == wanted || strcmp(NameStr(slot->data.name), name) != 0)
+                    return;
+                slot->effective_catalog_xmin = slot->data.catalog_xmin = wanted;
+                slot->just_dirtied = slot->dirty = changed = true;
+            });
+        }
+        if (changed)
+            ReplicationSlotsComputeRequiredXmin(false);
+    });
 }
 
 // The archive, and replication slots that others have made.
@@ -269,6 +299,7 @@ void pass(Work &work) {
     sight.now = Instant{Duration{static_cast<Duration::rep>(boot_now_ns())}};
     RetentionDecision decision = work.rule.decide(sight);
     std::string alarm = carry_out_all(decision);
+    keep_catalog_rows(*work.snapshot);
     keep_for_others(*work.snapshot, sight, decision, alarm);
     publish(decision, sight.limits, alarm);
     if (alarm != work.alarm && !alarm.empty())
@@ -288,6 +319,9 @@ long keep_slots() {
         Work &work = work_of_this_process();
         const uint64 now = boot_now_ns();
         const bool standby = RecoveryInProgress();
+        const uint32 changes = pg_atomic_read_u32(&shared->slot_exchange.changes);
+        if (std::exchange(work.changes, changes) != changes)
+            work.due = 0;
         if (std::exchange(work.standby, standby) == standby && now < work.due) // a new primary's archiver waits for a pass
             return;
         work.due = now + pass_every_ns;

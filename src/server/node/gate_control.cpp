@@ -56,8 +56,6 @@ void wait_until_flushed() {
 void stop_acknowledgements() {
     pg_atomic_write_u32(&shared->gate_term, 0);
     pg_memory_barrier();
-    if (const uint32 copier = pg_atomic_read_u32(&shared->slot_copier); copier != 0)
-        kill(static_cast<pid_t>(copier), SIGTERM);
     wait_until_sent();
 }
 

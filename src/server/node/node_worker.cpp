@@ -28,6 +28,7 @@
 #include "rejoin_turn.hpp"
 #include "removal.hpp"
 #include "router_key_file.hpp"
+#include "slot_exchange.hpp"
 #include "snapshot.hpp"
 #include "start/library_guard.hpp"
 #include "start/recovery_limits.hpp"
@@ -322,6 +323,8 @@ void NodeWorker::write_status() {
             end_drain();
         if (Text alarm; shared->slots_alarm.read(&alarm))
             add_to_reason(status, alarm);
+        if ((!guc_voter || guc_failover_priority == 0) && guc_refuse_slot_loss && !outside_board().own().logical_slots.at_risk.empty())
+            add_to_reason(status, "stays the primary, because a switchover would lose replication slots");
         add_to_reason(status, replay_problem_);
         if (rejoin_wanted_since_ != never)
             add_to_reason(status, refusal_of_source(status, status.primary));
@@ -344,12 +347,13 @@ void NodeWorker::write_status() {
         for (int i = 0; i < snapshot_->member_count; i++)
             strlcpy(snapshot_->members[i].address, runtime_.address_of(status.members[i].member).c_str(), sizeof(MemberRow::address));
         publish_received_authorizations(status);
+        publish_heard_slots(status);
         for (const MemberStatus &member : status.members) // who is no member knows nothing of a fence
             if (member.self)
                 pg_atomic_write_u32(&shared->fenced, member.fenced);
         if (snapshot_->node_name[0] == '\0') // not admitted yet
             strlcpy(snapshot_->node_name, guc_node_name, sizeof(snapshot_->node_name));
-        const bool caller_waits = status.role == Role::deposed && switchover_caller_waits();
+        const bool caller_waits = status.role == Role::deposed ? switchover_caller_waits() : pg_atomic_read_u32(&shared->slot_exchange.streams_wait) != 0;
         status_due_ = now + (caller_waits ? successor_poll : 2 * membership_->settings.heartbeat_interval);
     } else {
         fill_passive_snapshot(guc_node_name, GetSystemIdentifier(), passive_reason_, snapshot_.get());

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "sampling.hpp"
+#include "slot_exchange.hpp"
 
 #include "authorizations.hpp"
 #include "driver/outside.hpp"
@@ -93,17 +94,7 @@ void publish_outside(const Prober &prober) {
                        !guc_voter && pg_atomic_read_u32(&shared->stream_active) == 0 && replay_waits_for_trigger());
     seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();
-    OuterSlotTable table;
-    if (!RecoveryInProgress() && shared->outer_slots.read(&table) && table.known) {
-        seen.slots.emplace();
-        for (int i = 0; i < table.count; i++)
-            seen.slots->push_back({table.rows[i].name, static_cast<Lsn>(table.rows[i].lsn)});
-    }
-    seen.logical_slots = outside_board().own().logical_slots; // while the table is being written
-    if (LogicalSlotTable logical; shared->logical_slots.read(&logical)) {
-        const auto keys = [](const SlotKeys &from) { return std::vector(from.keys, from.keys + from.count); };
-        seen.logical_slots = {keys(logical.for_failover), logical.at_risk, keys(logical.copies), logical.synchronizes};
-    }
+    tell_own_slots(seen);
     seen.switchover = outside_board().own().switchover;
     outside_board().tell(seen);
 }

@@ -44,14 +44,19 @@ void fill_verdict(const MemberStatus &from, MemberRow *row) {
         row->promotion_ms = milliseconds_of(from.fitness->promotion_time);
 }
 
-void fill_logical_slots(const MemberStatus &from, const SharedSlots &slots, MemberRow *row) {
-    static_assert(slot_keys_max == ha_slot_keys_max);
-    row->slot_copies.count = static_cast<int32>(std::ranges::copy(slots.copies, row->slot_copies.keys).out - row->slot_copies.keys);
+void fill_slots(const MemberStatus &from, const SharedSlots &slots, MemberRow *row) {
     row->synchronizes_slots = slots.synchronizes;
-    if (!from.is_primary || slots.at_risk.empty())
-        return;
-    put(row->reason, from.report.reason + (from.report.reason.empty() ? "" : "; ") + "a failover may lose these logical replication slots: " + slots.at_risk);
-    put(row->reason_codes, from.reason_codes + (from.reason_codes.empty() ? "" : ",") + "slots_at_risk");
+    row->has_slot_digest = slots.digest.has_value();
+    row->slot_digest = slots.digest.value_or(0);
+    row->catalog_xmin = from.self || outside_board().has_heard(from.member.id) ? slots.catalog_xmin : unknown_catalog_xmin;
+    const auto add = [row](const char *code, const std::string &text) {
+        put(row->reason, row->reason + std::string(row->reason[0] == '\0' ? "" : "; ") + text);
+        put(row->reason_codes, row->reason_codes + std::string(row->reason_codes[0] == '\0' ? "" : ",") + code);
+    };
+    if (from.is_primary && !slots.lost.empty())
+        add("slots_lost", "these replication slots were lost with a former primary: " + slots.lost);
+    if (from.is_primary && !slots.at_risk.empty() && !slots.accepts_risk)
+        add("slots_at_risk", "a failover may lose these replication slots: " + slots.at_risk);
 }
 
 // A standby that has restarted is not ready before its delay has passed, which needs no attention.
@@ -103,7 +108,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->checkpoint_redo = raw(outside.checkpoint_redo);
     row->http_port = outside.http_port;
     row->reserves_transactions = outside.reserves_transactions;
-    fill_logical_slots(from, outside.logical_slots, row);
+    fill_slots(from, outside.logical_slots, row);
     row->resources = outside.resources.older_by_ms(row->last_heard_ms);
     fill_delay(row);
 }
@@ -153,21 +158,6 @@ void fill_settings(const Configuration &from, int32 *to) {
         to[setting_min_sync_standbys] = *from.min_sync_standbys;
     to[setting_retention_size] = from.retention_mb.value_or(setting_not_set);
     to[setting_retention_time] = from.retention_s.value_or(setting_not_set);
-}
-
-// Of a primary that is not heard nobody knows what it has by now.
-void fill_outer_slots(const Status &status, OuterSlotTable *out) {
-    for (const MemberStatus &member : status.members) {
-        const Outside outside = outside_of(member);
-        if (!member.is_primary || member.self || member.liveness != Liveness::alive || !outside.slots)
-            continue;
-        out->known = true;
-        for (const OuterSlot &slot : *outside.slots) {
-            OuterSlotRow *row = &out->rows[out->count++];
-            put(row->name, slot.name);
-            row->lsn = raw(slot.lsn);
-        }
-    }
 }
 
 } // namespace
@@ -231,7 +221,6 @@ void fill_snapshot(const Status &status, Instant now, Snapshot *out) {
         fill_member(member, &out->members[out->member_count++]);
     }
     fill_links(status, out);
-    fill_outer_slots(status, &out->outer_slots);
 }
 
 void fill_passive_snapshot(const std::string &node_name, std::uint64_t system_identifier, const std::string &reason,

@@ -144,6 +144,8 @@ Probes Prober::results(bool standby) const {
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
     probes.flush_time = flushes_.finished();
     probes.ignored = ignored_defects();
+    probes.keeps_slots = guc_refuse_slot_loss && !outside_board().own().logical_slots.at_risk.empty();
+    probes.missing_slots = standby ? readiness_.missing_slots() : 0;
     probes.schema_unchecked = standby && !schema_.has_compared(probes.ignored);
     const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
     if (health == PostmasterHealth::hangs)

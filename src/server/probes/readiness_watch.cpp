@@ -3,11 +3,12 @@
 
 #include "client_profile.hpp"
 #include "shared/guc.hpp"
-#include "shared/shmem.hpp"
+#include "shared/logical_slots.hpp"
 
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "access/xlogrecovery.h"
 }
 
 #include <algorithm>
@@ -118,15 +119,19 @@ void ReadinessWatch::compare_with_primary(const Status &status) {
         findings_.push_back({Defect::config_differs, "differs from " + primary_name_ + " in " + names});
 }
 
+// The last primary's slots count until there is another. A physical slot is no defect, because it cannot take long.
 void ReadinessWatch::compare_slots(const Status &status) {
-    if (const Outside said = outside_board().said_by(status.primary); said.slots) // only a primary sends those
-        failover_slots_ = said.logical_slots.for_failover;
+    if (const Outside said = outside_board().said_by(status.primary); said.slots) { // only a primary sends those
+        logical_slots_ = said.logical_slots.for_failover;
+        physical_slots_.clear();
+        for (const OuterSlot &slot : *said.slots)
+            physical_slots_.push_back(slot_key(slot.name));
+    }
     const std::vector<std::uint32_t> &copies = outside_board().own().logical_slots.copies;
     const auto is_missing = [&copies](std::uint32_t key) { return std::ranges::count(copies, key) == 0; };
-    const auto missing = std::ranges::count_if(failover_slots_, is_missing);
-    if (missing == 0 || pg_atomic_read_u64(&shared->lacks_slots_since_ns) == 0)
-        pg_atomic_write_u64(&shared->lacks_slots_since_ns, missing == 0 ? 0 : boot_now_ns());
-    if (missing > 0 && may_become_primary())
+    const auto missing = std::ranges::count_if(logical_slots_, is_missing);
+    missing_slots_ = static_cast<unsigned>(missing + std::ranges::count_if(physical_slots_, is_missing));
+    if (missing > 0 && may_become_primary() && recovery_min_apply_delay == 0)
         findings_.push_back({Defect::lacks_slots, "has no finished copy of " + std::to_string(missing) +
                                                       " of the primary's logical replication slots"});
 }

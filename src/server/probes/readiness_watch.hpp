@@ -19,6 +19,7 @@ public:
 
     const std::vector<Finding> &findings() const { return findings_; }
     const SharedReadiness &for_peers() const { return for_peers_; }
+    unsigned missing_slots() const { return missing_slots_; }
 
 private:
     void count_refusals(const Status &status);
@@ -32,7 +33,8 @@ private:
     SharedReadiness for_peers_;
     SharedReadiness of_primary_;
     std::string primary_name_;
-    std::vector<std::uint32_t> failover_slots_; // of the last primary
+    std::vector<std::uint32_t> logical_slots_, physical_slots_; // of the last primary
+    unsigned missing_slots_ = 0;
 
     // The checks of this member and of the primary that first showed the current difference.
     struct Difference {

@@ -46,11 +46,10 @@ bool archiver_keeps_failing() {
 
 // It was cloned after that WAL was written, or the WAL exceeds its retention limit.
 bool lacks_unarchived_wal() {
-    const auto slots = std::make_unique<SlotTable>();
-    return read_slots(slots.get()) && std::any_of(slots->rows, slots->rows + slots->count, [](const SlotRow &row) {
-               return std::string_view(row.slot_name) == archive_slot &&
-                      std::string_view(row.state) == to_string(Retention::dropped);
-           });
+    return std::ranges::any_of(read_slots().rows, [](const SlotRow &row) {
+        return std::string_view(row.slot_name) == archive_slot &&
+               std::string_view(row.state) == to_string(Retention::dropped);
+    });
 }
 
 } // namespace

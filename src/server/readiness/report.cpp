@@ -24,7 +24,7 @@ namespace {
 bool is_name_of_check(const std::string &name) {
     if (const std::optional<Defect> defect = defect_with_code(name))
         return can_be_ignored(*defect);
-    return std::ranges::count(client_profile_entries, name, config::lower_case) > 0 ||
+    return name == "slots_at_risk" || std::ranges::count(client_profile_entries, name, config::lower_case) > 0 ||
            name.find('.') != std::string::npos; // a custom setting
 }
 

@@ -188,7 +188,7 @@ const char *drain_sessions() {
 }
 
 // There is only one drain, so that no client is held twice.
-const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
+const pg_ha::Snapshot *drain_and_hand_over(const char *target, const char *successor) {
     if (!begin_drain())
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: another switchover or a shutdown has begun"),
                         errhint("Wait for it to finish. SELECT * FROM ha_members shows the state of each member.")));
@@ -197,10 +197,26 @@ const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
     {
         if (const char *obstacle = drain_sessions())
             refuse_for_lock_holder(obstacle);
+        wait_for_exact_copies(successor); // SQL functions may have consumed changes until now
         after = hand_over(target);
     }
     PG_END_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
     end_drain();
+    return after;
+}
+
+void resume_streams_on_error(int, Datum) { resume_streams(); }
+
+const pg_ha::Snapshot *stop_streams_and_hand_over(const char *target, const char *successor) {
+    const pg_ha::Snapshot *volatile after = nullptr;
+    PG_ENSURE_ERROR_CLEANUP(resume_streams_on_error, 0);
+    {
+        stop_streams(successor);
+        after = guc_drain_timeout_ms == 0 ? hand_over(target) : drain_and_hand_over(target, successor);
+    }
+    PG_END_ENSURE_ERROR_CLEANUP(resume_streams_on_error, 0);
+    if (strcmp(after->role, "primary") == 0)
+        resume_streams();
     return after;
 }
 
@@ -215,8 +231,9 @@ const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     // Among equal standbys, the core would choose the one that happens to be ahead by now.
     if ((is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
         target = successor;
-    report_lost_slots(slots_missing_on(require_successor(target)));
-    return guc_drain_timeout_ms == 0 ? hand_over(target) : drain_and_hand_over(target);
+    successor = require_successor(target);
+    report_lost_slots(slots_missing_on(successor));
+    return stop_streams_and_hand_over(target, successor);
 }
 
 Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }

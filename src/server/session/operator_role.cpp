@@ -85,7 +85,8 @@ std::string_view symbol_of(Oid function) {
 
 bool is_for_operators(std::string_view symbol) {
     const auto declares = [symbol](std::string_view listed) { return listed.substr(0, listed.find('(')) == symbol; };
-    return symbol == "ha_request_switchover" || std::ranges::any_of(operator_functions, declares);
+    return symbol == "ha_request_switchover" || symbol == "ha_forget_slot" ||
+           std::ranges::any_of(operator_functions, declares);
 }
 
 // Whether a grant to the role would reach any user.

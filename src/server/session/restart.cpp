@@ -18,6 +18,7 @@
 #include "shared/wake_sources.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/reexec.hpp"
+#include "switchover_preparation.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -176,8 +177,10 @@ Datum ha_restart_status(PG_FUNCTION_ARGS) {
 Datum ha_restart(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     const bool lower_limits = PG_GETARG_BOOL(0);
-    (void)require_membership();
+    const pg_ha::Snapshot *now = require_membership();
     require_restart_in_place();
+    if (!lower_limits && strcmp(now->role, "primary") == 0 && now->failover_possible) // its shutdown is a switchover
+        report_lost_slots(now->slots_at_risk);
     const Changes changes = read_changes();
     prepare_fallback(changes);
     if (lower_limits)

@@ -6,6 +6,7 @@
 //
 // Plain C in C++: nothing here has a destructor, so an ERROR may leave from anywhere.
 #include "config/config.hpp"
+#include "config/server.hpp"
 #include "shared/backup_state.hpp"
 #include "shared/events.hpp"
 #include "shared/health.hpp"
@@ -446,13 +447,12 @@ Datum ha_event_log(PG_FUNCTION_ARGS) {
 
 Datum ha_slot_status(PG_FUNCTION_ARGS) {
     require_library();
-    SlotTable *table = static_cast<SlotTable *>(palloc0(sizeof(SlotTable)));
-    if (!read_slots(table))
-        table->count = 0;
+    static SlotTable table; // an error must not skip its destructor
+    config::raise_on_failure([] { table = read_slots(); });
     InitMaterializedSRF(fcinfo, 0);
-    for (int i = 0; i < table->count; i++) {
+    for (const SlotRow &slot : table.rows) {
         Row row = {};
-        add_slot(&row, &table->rows[i], table->limit_time_s);
+        add_slot(&row, &slot, table.head);
         put_row(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), &row);
     }
     return static_cast<Datum>(0);

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The request travels in the heartbeats (node/checkpoints.cpp). No object here has a destructor.
+// The request travels in the heartbeats (node/checkpoints.cpp). Objects with a destructor exist only inside
+// raise_on_failure().
 #include "switchover_preparation.hpp"
 
+#include "config/server.hpp"
 #include "orders.hpp"
 #include "shared/compat.hpp"
 #include "shared/control_file.hpp"
@@ -14,7 +16,6 @@
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "lib/stringinfo.h"
 #include "postmaster/bgwriter.h"
 #include "storage/proc.h"
 #include "storage/spin.h"
@@ -22,6 +23,8 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <csignal>
+#include <span>
 #include <utility>
 
 namespace pg_ha {
@@ -31,6 +34,9 @@ namespace {
 constexpr int checkpoint_wait_ms = 30000;
 constexpr int checkpoint_replay_wait_ms = 5000;
 constexpr int checkpoint_notice_ms = 2000;
+constexpr int slot_lists_wait_ms = 3000;
+constexpr int consumers_wait_ms = 1000;
+constexpr int exact_copies_wait_ms = 500;
 constexpr uint64 preparation_lifetime_ns = 1000000000; // so a canceled caller leaves no request behind
 
 // Null if waiting for the successor makes no sense.
@@ -67,20 +73,52 @@ template <class IsDone> bool wait_in_preparation(const char *name, const char *w
     }
 }
 
-// Passes each slot that a switchover can lose to `visit`, which runs under a lock.
-template <class Visit> void for_each_logical_slot(Visit visit) {
-    LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-    for (int i = 0; i < max_replication_slots; i++) {
-        ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
-        if (!slot->in_use)
-            continue;
-        SpinLockAcquire(&slot->mutex);
-        const ReplicationSlotPersistentData data = slot->data;
-        SpinLockRelease(&slot->mutex);
-        if (is_lasting_logical(data))
-            visit(data);
-    }
-    LWLockRelease(ReplicationSlotControlLock);
+// Passes each slot that a switchover can lose to `visit`, with the state of its copy on the member.
+template <class Visit> void for_each_copy(const MemberRow &member, Visit visit) {
+    config::raise_on_failure([&] {
+        const HeardSlots heard = heard_slots();
+        for (const UserSlot &slot : user_slots())
+            if (slot.is_lasting())
+                visit(slot, copy_on(member, slot, heard));
+    });
+}
+
+// A member that still remembers a dropped slot would make the successor report it as lost.
+bool lists_are_current(const MemberRow &successor) {
+    bool is_current = true;
+    config::raise_on_failure([&] {
+        std::vector<uint32> keys;
+        const HeardSlots heard = heard_slots();
+        for (const UserSlot &slot : user_slots()) {
+            keys.push_back(slot_key(slot.name()));
+            if (slot.is_lasting() && !slot.is_logical() && copy_on(successor, slot, heard) != SlotCopy::finished)
+                is_current = false;
+        }
+        const OwnSlots own = own_slots();
+        for (const SlotNote &note : own.rows)
+            if (note.kind == SlotKind::lost)
+                keys.push_back(note.key);
+        for (const std::vector<SlotNote> *notes : {&own.rows, &heard.rows})
+            for (const SlotNote &note : *notes)
+                if (note.kind != SlotKind::copy && std::ranges::count(keys, note.key) == 0)
+                    is_current = false;
+    });
+    return is_current;
+}
+
+// Passes each WAL sender that streams a logical slot to `visit`, with what its consumer has not confirmed.
+template <class Visit> void for_each_stream(Visit visit) {
+    config::raise_on_failure([&] {
+        for (const UserSlot &slot : user_slots())
+            for (WalSnd &sender : std::span(WalSndCtl->walsnds, static_cast<std::size_t>(max_wal_senders))) {
+                SpinLockAcquire(&sender.mutex);
+                const bool streams = slot.user != 0 && sender.pid == slot.user && sender.state != WALSNDSTATE_STARTUP;
+                const XLogRecPtr sent = sender.sentPtr;
+                SpinLockRelease(&sender.mutex);
+                if (streams && slot.is_logical())
+                    visit(slot.user, sent > slot.data.confirmed_flush);
+            }
+    });
 }
 
 } // namespace
@@ -89,33 +127,72 @@ bool copy_slots_before_switchover(const char *successor) {
     bool has_slots = false;
     const auto has_copies = [&has_slots](const MemberRow &member) {
         bool is_under_way = false;
-        for_each_logical_slot([&](const ReplicationSlotPersistentData &slot) {
+        for_each_copy(member, [&](const UserSlot &, SlotCopy copy) {
             has_slots = true;
-            is_under_way = is_under_way || copy_on(member, slot) == SlotCopy::under_way;
+            is_under_way = is_under_way || copy == SlotCopy::under_way;
         });
         return !is_under_way;
     };
-    wait_in_preparation(successor, "its copies of logical replication slots", guc_slot_copy_timeout_ms, has_copies);
+    hurry_slot_pass();
+    const char *what = "its copies of replication slots";
+    wait_in_preparation(successor, what, guc_slot_copy_timeout_ms, has_copies);
+    wait_in_preparation(successor, what, slot_lists_wait_ms, lists_are_current);
     return has_slots;
 }
 
-const char *slots_missing_on(const char *successor) {
-    const MemberRow *member = member_called(look_at_snapshot(), successor);
-    StringInfoData names;
-    initStringInfo(&names);
-    for_each_logical_slot([&](const ReplicationSlotPersistentData &slot) {
-        if (member == nullptr || copy_on(*member, slot) != SlotCopy::finished)
-            appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", NameStr(slot.name));
+// The new record makes an idle WAL sender send a keepalive, which now asks for an answer (stream/failover_slots.cpp).
+void stop_streams(const char *successor) {
+    SlotExchange &exchange = shared->slot_exchange;
+    if (exchange.worker_latch == nullptr || digest_of_own_slots() == 0)
+        return wait_for_exact_copies(successor);
+    pg_atomic_write_u32(&exchange.streams_wait, 1);
+    pg_atomic_write_u64(&exchange.consumers_stop_at, GetFlushRecPtr(nullptr));
+    const XLogRecPtr record = log_empty_message("pg_ha");
+    pg_atomic_write_u64(&exchange.consumers_stop_at, record);
+    XLogFlush(record);
+    int quiet_looks = 0;
+    wait_in_preparation(successor, "logical consumers", consumers_wait_ms, [&quiet_looks, record](const MemberRow &) {
+        quiet_looks = quorum_has(record) ? quiet_looks + 1 : 0;
+        for_each_stream([&quiet_looks](pid_t, bool is_unconfirmed) { quiet_looks = is_unconfirmed ? 0 : quiet_looks; });
+        return quiet_looks > 2;
     });
-    return names.data;
+    for_each_stream([](pid_t sender, bool) { kill(sender, SIGTERM); });
+    pg_atomic_write_u64(&exchange.consumers_stop_at, InvalidXLogRecPtr);
+    wait_for_exact_copies(successor);
+}
+
+void resume_streams() {
+    pg_atomic_write_u64(&shared->slot_exchange.consumers_stop_at, InvalidXLogRecPtr);
+    pg_atomic_write_u32(&shared->slot_exchange.streams_wait, 0);
+}
+
+void wait_for_exact_copies(const char *successor) {
+    wait_in_preparation(successor, "exact copies", exact_copies_wait_ms, [](const MemberRow &member) {
+        return !member.synchronizes_slots || !member.has_slot_digest || member.slot_digest == digest_of_own_slots();
+    });
+}
+
+const char *slots_missing_on(const char *successor) {
+    static std::string names;
+    names.clear();
+    if (const MemberRow *member = member_called(look_at_snapshot(), successor))
+        for_each_copy(*member, [](const UserSlot &slot, SlotCopy copy) {
+            if (copy != SlotCopy::finished)
+                names.append(names.empty() ? "" : ", ").append(slot.name());
+        });
+    return pstrdup(names.c_str());
 }
 
 void report_lost_slots(const char *names) {
     if (names[0] != '\0')
         ereport(guc_refuse_slot_loss ? ERROR : WARNING,
-                (errcode(errcode_slots_lost), errmsg("the switchover loses these logical replication slots: %s", names),
-                 errdetail("A successor has no finished copy. Each consumer needs a new slot, and misses changes."),
-                 errhint("Only failover slots are copied, from PostgreSQL 17 on. See docs/replication-slots.md.")));
+                (errcode(errcode_slots_lost), errmsg("the switchover loses these replication slots: %s", names),
+                 errdetail("A successor has no finished copy; ha_slots there shows why. Logical slots are copied from "
+                           "PostgreSQL 17 on. A consumer that loses its slot misses changes."),
+                 guc_refuse_slot_loss ? errhint("Drop a slot that is no longer used with pg_drop_replication_slot(). To "
+                                                "give the slots up, SET pg_ha.refuse_slot_loss = off, or add "
+                                                "--accept-slot-loss to pg_hactl.")
+                                      : 0));
 }
 
 bool checkpoint_before_switchover(const char *successor) {

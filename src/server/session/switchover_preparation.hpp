@@ -11,13 +11,21 @@ namespace pg_ha {
 // Returns true if the successor has finished a restartpoint for this call.
 bool checkpoint_before_switchover(const char *successor);
 
-// Waits for the successor's copies of logical slots that are under way. Returns true if this server has such slots.
+// Waits for the successor's copies of slots that are under way. Returns true if this server has slots of users.
 bool copy_slots_before_switchover(const char *successor);
 
-// The logical slots of which the successor has no finished copy, separated by commas.
+// Ends the streams of logical slots once their consumers have confirmed what they have, and lets no new one begin until
+// resume_streams(). Then waits for the successor, so that it repeats no change.
+void stop_streams(const char *successor);
+void resume_streams();
+
+// Waits briefly until the successor has seen the positions that this server's logical slots have now.
+void wait_for_exact_copies(const char *successor);
+
+// The slots of which the successor has no finished copy, separated by commas.
 const char *slots_missing_on(const char *successor);
 
-// If there are any, raises a warning or, with pg_ha.refuse_slot_loss, an error.
+// If there are any, raises an error or, without pg_ha.refuse_slot_loss, a warning.
 void report_lost_slots(const char *names);
 
 } // namespace pg_ha

@@ -108,7 +108,7 @@ inline bool has_virtual_columns([[maybe_unused]] TupleDesc columns) {
 // From 16 on somebody may decode on a standby, with slots made there.
 constexpr bool standbys_decode = PG_VERSION_NUM >= 160000;
 
-// From 17 on PostgreSQL copies logical slots to standbys, if the slots are made for that.
+// From 17 on a logical slot can be a copy, and its consumer can wait for standbys.
 constexpr bool has_failover_slots = PG_VERSION_NUM >= 170000;
 
 // From 19 on, wal_level = replica is enough for a logical slot.
@@ -116,6 +116,7 @@ constexpr bool decodes_on_demand = PG_VERSION_NUM >= 190000;
 
 // From 19 on, PostgreSQL makes the slot pg_conflict_detection for subscriptions with retain_dead_tuples.
 constexpr bool has_conflict_slot = PG_VERSION_NUM >= 190000;
+inline constexpr char conflict_slot[] = "pg_conflict_detection";
 
 // Returns all entries of the array of slots. From 19 on, those for REPACK (CONCURRENTLY) follow the others.
 inline int slot_entries() {
@@ -153,14 +154,7 @@ inline bool is_failover_slot([[maybe_unused]] const ReplicationSlotPersistentDat
 #endif
 }
 
-// Writes the running transactions to the WAL, which PostgreSQL does only every 15 s.
-inline void log_standby_snapshot() {
-#if PG_VERSION_NUM >= 170000
-    OidFunctionCall0(F_PG_LOG_STANDBY_SNAPSHOT);
-#endif
-}
-
-// PostgreSQL has copied it from the primary.
+// It has been copied from the primary.
 inline bool is_copy([[maybe_unused]] const ReplicationSlotPersistentData &slot) {
 #if PG_VERSION_NUM >= 170000
     return slot.synced;
@@ -169,10 +163,14 @@ inline bool is_copy([[maybe_unused]] const ReplicationSlotPersistentData &slot) 
 #endif
 }
 
-// A promoted standby still calls the copies so, and nobody could drop them once it is a standby again.
-inline void forget_that_copied([[maybe_unused]] ReplicationSlot *slot) {
+// PostgreSQL lets no user read or drop a copy on a standby. The caller holds the slot's spinlock.
+inline void mark_for_failover([[maybe_unused]] ReplicationSlot *slot, [[maybe_unused]] bool as_copy) {
 #if PG_VERSION_NUM >= 170000
-    slot->data.synced = false;
+    if (slot->data.failover && (slot->data.synced != 0) == as_copy)
+        return;
+    slot->data.failover = true;
+    slot->data.synced = as_copy;
+    slot->just_dirtied = slot->dirty = true;
 #endif
 }
 
@@ -211,6 +209,13 @@ inline void cancel_for_recovery(VirtualTransactionId session, Conflict conflict)
 inline void wake_subscribers() {
 #if PG_VERSION_NUM >= 170000
     ConditionVariableBroadcast(&WalSndCtl->wal_confirm_rcv_cv);
+#endif
+}
+
+// The next flush of WAL sets this process's latch, unless it calls ConditionVariableCancelSleep() first.
+inline void wake_at_wal_flush() {
+#if PG_VERSION_NUM >= 170000
+    ConditionVariablePrepareToSleep(&WalSndCtl->wal_flush_cv);
 #endif
 }
 
@@ -417,13 +422,13 @@ inline bool is_invalidated(const ReplicationSlotPersistentData &slot) {
 #endif
 }
 
-inline void create_physical_slot(const char *name) {
+inline void create_physical_slot(const char *name, ReplicationSlotPersistency persistency = RS_PERSISTENT) {
 #if PG_VERSION_NUM >= 190000
-    ReplicationSlotCreate(name, false, RS_PERSISTENT, false, false, false, false);
+    ReplicationSlotCreate(name, false, persistency, false, false, false, false);
 #elif PG_VERSION_NUM >= 170000
-    ReplicationSlotCreate(name, false, RS_PERSISTENT, false, false, false);
+    ReplicationSlotCreate(name, false, persistency, false, false, false);
 #else
-    ReplicationSlotCreate(name, false, RS_PERSISTENT, false);
+    ReplicationSlotCreate(name, false, persistency, false);
 #endif
 }
 
@@ -451,7 +456,7 @@ inline void drop_free_slot(const char *name) {
 // How a process of this server asks for a connection to another one.
 struct ConnectRequest {
     const char *conninfo;
-    bool physical; // a walreceiver's; not that of a subscription, nor (17) of the worker that copies failover slots
+    bool physical; // a walreceiver's; not that of a subscription
     bool replication, logical, must_use_password;
     const char *appname;
     char **error;

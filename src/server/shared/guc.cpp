@@ -69,7 +69,7 @@ int guc_reclaim_timeout_ms = 0;
 int guc_lock_holder_timeout_ms = 0;
 bool guc_end_lock_holders = false;
 int guc_slot_copy_timeout_ms = 0;
-bool guc_refuse_slot_loss = false;
+bool guc_refuse_slot_loss = true;
 bool guc_repeat_requests = true;
 int guc_on_lost_transaction = lost_transaction_disconnect;
 bool guc_reuse_plans = true;
@@ -394,8 +394,8 @@ void define_routing() {
                              &guc_end_lock_holders, false, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.slot_copy_timeout", "Sets how long a switchover waits for the successor's copies of logical replication slots.",
                             nullptr, &guc_slot_copy_timeout_ms, 60000, 0, 3600000, PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
-    DefineCustomBoolVariable("pg_ha.refuse_slot_loss", "Refuses a switchover that would lose a logical replication slot.",
-                             "If off, such a switchover raises a warning.", &guc_refuse_slot_loss, false, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+    DefineCustomBoolVariable("pg_ha.refuse_slot_loss", "Refuses a switchover that would lose a replication slot.",
+                             "If off, such a switchover raises a warning.", &guc_refuse_slot_loss, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.on_lost_transaction", "Sets what a routed session gets if a change of primary has rolled back its transaction.",

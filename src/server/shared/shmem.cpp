@@ -6,11 +6,13 @@
 // memory.
 #include "shmem.hpp"
 #include "core/planted.hpp"
+#include "driver/outside.hpp"
 #include "guc.hpp"
 
 extern "C" {
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
@@ -28,18 +30,27 @@ namespace {
 
 uint64 lease_looked_ns_ = 0;
 
+// Rows for one list of slots. A member may remember more slots than it has room for. Pages that no row has reached take no memory.
+std::size_t slot_capacity() { return 2 * shared_slots_max + std::size_t{2} * ha_members_max * static_cast<std::size_t>(max_replication_slots); }
+std::size_t slot_list_bytes() { return slot_capacity() * (sizeof(SlotRow) + 2 * sizeof(SlotNote)); }
+
 } // namespace
 
 void request_shared() {
-    RequestAddinShmemSpace(MAXALIGN(sizeof(Shared)));
+    RequestAddinShmemSpace(MAXALIGN(sizeof(Shared) + slot_list_bytes()));
     RequestNamedLWLockTranche(watermark_tranche, 1);
 }
 
 void create_shared() {
     bool found = false;
-    shared = static_cast<Shared *>(ShmemInitStruct("pg_ha", sizeof(Shared), &found));
-    if (!found)
-        memset(static_cast<void *>(shared), 0, sizeof(Shared));
+    shared = static_cast<Shared *>(ShmemInitStruct("pg_ha", sizeof(Shared) + slot_list_bytes(), &found));
+    if (found)
+        return;
+    memset(static_cast<void *>(shared), 0, sizeof(Shared));
+    auto *notes = reinterpret_cast<SlotNote *>(shared + 1);
+    shared->slot_exchange.own.use(notes, slot_capacity());
+    shared->slot_exchange.heard.use(notes + slot_capacity(), slot_capacity());
+    shared->slots.use(reinterpret_cast<SlotRow *>(notes + 2 * slot_capacity()), slot_capacity());
 }
 
 void require_library() {
@@ -98,12 +109,12 @@ bool read_snapshot_head(Snapshot *out) {
     return read_part(out, offsetof(Snapshot, members));
 }
 
-bool read_slots(SlotTable *out) {
-    if (!shared->slots.read(out))
-        return false;
-    for (int i = 0; i < out->count; i++)
-        make_readable(out->rows[i].reason);
-    return true;
+SlotTable read_slots() {
+    SlotTable table;
+    shared->slots.read(&table);
+    for (SlotRow &row : table.rows)
+        make_readable(row.reason);
+    return table;
 }
 
 bool post_manager_note(const char *code, const char *text) {

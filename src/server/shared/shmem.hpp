@@ -18,6 +18,7 @@ extern "C" {
 #include "readiness_report.hpp"
 #include "relay_mailbox.hpp"
 #include "schema_report.hpp"
+#include "slot_lists.hpp"
 #include "versioned.hpp"
 #include "wal_state.hpp"
 
@@ -33,8 +34,6 @@ inline constexpr int ha_members_max = 32;
 inline constexpr int ha_events_max = 1000;
 inline constexpr int ha_failover_causes = 3;
 inline constexpr int ha_code_bytes = 24;
-inline constexpr int ha_outer_slots_max = 32;
-inline constexpr int ha_slot_keys_max = 128;
 inline constexpr int ha_manager_notes_max = 8;
 
 using Text = char[ha_text_bytes];
@@ -47,11 +46,6 @@ struct Upstream {
 using SyncNames = char[ha_members_max * (ha_name_bytes + 2) + 32]; // every member, quoted, after "ANY n ("
 
 // ---- status snapshot: plain data, strings always terminated -------------------------------------
-
-struct SlotKeys { // logical_slots.hpp
-    int32 count;
-    uint32 keys[ha_slot_keys_max];
-};
 
 struct MemberRow {
     uint64 id;
@@ -79,8 +73,9 @@ struct MemberRow {
     char zone[ha_name_bytes];         // empty: not said
     ResourceReport resources;         // its last report, with the age that it has in this snapshot
 
-    SlotKeys slot_copies; // Outside::logical_slots
-    bool synchronizes_slots;
+    // Outside::logical_slots
+    bool synchronizes_slots, has_slot_digest;
+    uint32 slot_digest, catalog_xmin;
 
     // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
     bool has_verdict, can_serve, can_be_promoted;
@@ -95,23 +90,6 @@ struct LinkRow {
     int32 rtt_us;        // -1 unknown
     int64 last_heard_ms; // -1 never
     int32 missed;
-};
-
-struct OuterSlotRow {
-    char name[ha_name_bytes];
-    uint64 lsn;
-};
-
-struct OuterSlotTable {
-    bool known;
-    int32 count;
-    OuterSlotRow rows[ha_outer_slots_max];
-};
-
-struct LogicalSlotTable { // for SharedSlots
-    SlotKeys for_failover, copies;
-    Text at_risk;
-    bool synchronizes;
 };
 
 // What all members go by, in the units of the settings of the same names.
@@ -159,8 +137,7 @@ struct Snapshot {
     int32 member_count, link_count;
     MemberRow members[ha_members_max];
     LinkRow links[ha_members_max * ha_members_max];
-    OuterSlotTable outer_slots; // of the primary, while it is heard and is another server
-    Text slots_at_risk;         // the primary's logical slots that a failover may lose
+    Text slots_at_risk; // the primary's slots that a failover may lose
 };
 
 // ---- what WAL is kept for whom ------------------------------------------------------------------
@@ -172,14 +149,12 @@ struct SlotRow {
     uint64 lsn;     // 0: nothing is kept
     uint64 bytes, limit_bytes;
     uint64 away_since_ns; // BOOTTIME; 0: it is here
+    bool is_at_risk, is_lost;
     char reason[ha_text_bytes];
 };
 
-struct SlotTable {
-    int32 limit_time_s; // for a member that is away; -1: none
-    int32 count;
-    SlotRow rows[ha_members_max + 1 + 2 * ha_outer_slots_max];
-};
+// The head is the time limit for a member that is away, in seconds; -1: none.
+using SlotTable = ListOf<int32, SlotRow>;
 
 struct EventRow {
     uint64 number; // 1, 2, ... over all starts; 0: slot unused
@@ -202,7 +177,7 @@ struct ManagerNote {
 
 // ---- health ------------------------------------------------------------------------------------
 
-inline constexpr int ha_checks_max = 9;
+inline constexpr int ha_checks_max = 11;
 inline constexpr int ha_wal_stall_row = 1;
 
 struct HealthRow {
@@ -397,9 +372,6 @@ struct Shared {
     // This member was elected for this timeline, and has asked PostgreSQL to begin it; 0: never.  Writer: node worker.
     // Reader: startup process.
     pg_atomic_uint32 won_timeline;
-    // Process id of who copies failover slots from the primary; 0: nobody.  Writer: itself.  Reader: node worker.
-    pg_atomic_uint32 slot_copier;
-    pg_atomic_uint64 lacks_slots_since_ns; // BOOTTIME; 0: this server has each copy.  Writer: node worker
     // Connection string for the walreceiver.  Writer: node worker, only while gate_term is 0.  Reader: walreceiver in connect.
     Versioned<Upstream> upstream;
     // Writer: walreceiver, then sets the node worker's latch.  Reader: node worker compares with what it saw.
@@ -478,15 +450,13 @@ struct Shared {
     pg_atomic_uint32 members_away;
 
     // -- slots.  Writer: manager worker.
-    Versioned<SlotTable> slots;
+    VersionedList<int32, SlotRow> slots;
     Versioned<Text> slots_alarm; // what keeps this server from keeping WAL; empty: nothing
     // Outside::archived.  Writer: postmaster before recovery, then manager worker while the server is writable.  Reader:
     // node worker.  Each of the two alone is true with an older value of the other: what was archived stays so.
     pg_atomic_uint32 archived_timeline;
     pg_atomic_uint64 archived_lsn;
-    // Outside::slots.  Writer: manager worker.  Reader: node worker.
-    Versioned<OuterSlotTable> outer_slots;
-    Versioned<LogicalSlotTable> logical_slots;
+    SlotExchange slot_exchange;
     // 1: the slots here are from when the server was a primary.  Writer: postmaster before recovery, then manager worker,
     // 0 once it has dealt with them.  A mark keeps it over restarts.
     pg_atomic_uint32 slots_of_primary;
@@ -567,7 +537,7 @@ void make_readable(char *text); // bytes that are no character in this database'
 // Copies of what others write, with readable texts.  False: none was ever written, or the writer is stuck.
 bool read_snapshot(Snapshot *out);
 bool read_snapshot_head(Snapshot *out); // all but members and links: for those who wait
-bool read_slots(SlotTable *out);
+SlotTable read_slots(); // may throw
 bool post_manager_note(const char *code, const char *text); // manager worker only; false: no room
 void remind_postmaster();                                   // that a worker is missing
 bool take_manager_note(ManagerNote *out);                   // node worker only

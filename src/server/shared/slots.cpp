@@ -88,7 +88,10 @@ std::string carry_slot(const char *name, Lsn from) {
 
 std::string take_slot(const char *name) {
     return try_to([name] {
-        if (SearchNamedReplicationSlot(name, true) != nullptr)
+        const ReplicationSlot *slot = SearchNamedReplicationSlot(name, true);
+        if (slot != nullptr && slot->data.restart_lsn == InvalidXLogRecPtr && !is_invalidated(slot->data))
+            return acquire_slot(name);
+        if (slot != nullptr)
             drop_free_slot(name);
         create_physical_slot(name);
     });

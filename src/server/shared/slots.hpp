@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Physical slots that keep WAL here and through which nobody streams.  Manager worker only.
+// Physical slots that keep WAL here and through which nobody streams.  Manager and subscribers workers only.
 #pragma once
 
 #include "core/types.hpp"
@@ -19,7 +19,7 @@ std::optional<Lsn> slot_position(const char *name);
 // Makes the slot keep WAL from there on (none: nothing), and exist.
 std::string hold_slot(const char *name, Lsn from);
 std::string drop_slot(const char *name);
-// Makes the slot anew, and holds it until this process ends.
+// Acquires a slot of that name that keeps no WAL yet.
 std::string take_slot(const char *name);
 
 // The same for somebody else's slot on a standby.  It holds back no vacuum.

@@ -22,6 +22,7 @@ extern "C" {
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
 #include "common/file_perm.h"
+#include "storage/fd.h"
 #include "miscadmin.h"
 }
 
@@ -171,6 +172,23 @@ const char *remove_foreign_histories() {
             return "could not remove a timeline history file";
     }
     return remove_stale_placeholders();
+}
+
+std::uint64_t first_segment_in_directory() {
+    XLogSegNo first = PG_UINT64_MAX;
+    guarded([&first] {
+        DIR *directory = AllocateDir(XLOGDIR);
+        while (const dirent *entry = ReadDir(directory, XLOGDIR)) {
+            TimeLineID timeline;
+            XLogSegNo segment;
+            if (!IsXLogFileName(entry->d_name))
+                continue;
+            XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
+            first = Min(first, segment);
+        }
+        FreeDir(directory);
+    });
+    return first == PG_UINT64_MAX ? 0 : first;
 }
 
 History history_of(Timeline timeline) {

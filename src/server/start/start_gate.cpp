@@ -112,11 +112,11 @@ void require_readable_state_directory() {
                                 "pg_ha.state_directory.")));
 }
 
-// Recovery asks for WAL only while primary_conninfo is not empty, and failover slots are copied only while it names a
-// database; the gate chooses the real one.  After a change of the slot recovery would ask for WAL anew while it has some to
+// Recovery asks for WAL only while primary_conninfo is not empty;
+// the gate chooses the real one.  After a change of the slot recovery would ask for WAL anew while it has some to
 // replay; but that it asks means that it has none (gate.cpp).  No primary has the slot that another tool has left there.
 void pin_conninfo() {
-    if (PrimarySlotName && PrimarySlotName[0] != '\0' && strcmp(PrimarySlotName, confirmed_slot) != 0)
+    if (PrimarySlotName && PrimarySlotName[0] != '\0')
         ereport(LOG, (errmsg("pg_ha: primary_slot_name \"%s\" is not used", PrimarySlotName),
                       errhint("Remove it from the configuration. pg_ha retains WAL for disconnected members with its own slots.")));
     SetConfigOption("primary_conninfo", placeholder_conninfo, PGC_POSTMASTER, PGC_S_OVERRIDE);

@@ -1,42 +1,41 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Logical slots that survive a failover.  PostgreSQL copies them to the standbys itself, by a worker that asks the
-// primary (sync_replication_slots, from 17 on), and holds subscribers back until standbys have what they get
-// (synchronized_standby_slots).  Both want physical slots through which standbys stream, and a primary that never changes.
-// Members have neither, so this file gives PostgreSQL what it looks for:
+// The consumers of logical slots on a primary, and the subscribers worker, which on a standby copies those slots
+// (slot_copies.hpp).
 //
-//  - One physical slot on every member, confirmed_slot.  On the primary it stands where the quorum has flushed
-//    everything: what a subscriber gets, every server has that can be elected.  So a subscriber neither sees a row that a
-//    later primary lacks nor waits for a standby that is away, and nothing has to change when members come and go.
-//  - The settings that name this slot, in memory only.
-//  - The real primary, when the copying worker connects (gate.cpp).
+// PostgreSQL holds the consumer of a failover slot back at the slots of synchronized_standby_slots. Each logical slot
+// becomes a failover slot before its consumer reads, and that setting names confirmed_slot, which stands where the quorum
+// has flushed everything. So a consumer neither sees a row that a later primary lacks, nor waits for a standby that is away.
 //
-// The slot is held by a worker of its own: one that is in use is taken for a standby that is there.  On a standby it
-// keeps no WAL.
+// The worker holds that slot: one that is in use is taken for a standby that is there.  On a standby it keeps no WAL.
 #include "failover_slots.hpp"
 
 #include "shared/compat.hpp"
 #include "shared/entry.hpp"
-#include "shared/shmem.hpp"
+#include "shared/logical_slots.hpp"
+#include "shared/refusal.hpp"
 #include "shared/slots.hpp"
+#include "shared/wal_files.hpp"
+#include "slot_copies.hpp"
 
 extern "C" {
 #include "access/xlog.h"
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "replication/slot.h"
-#include "replication/walsender_private.h"
+#include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
-#include "storage/pmsignal.h"
 #include "storage/spin.h"
+#include "utils/fmgroids.h"
 #include "utils/wait_event.h"
 }
 
 #include <algorithm>
 #include <csignal>
-#include <cstdio>
 #include <cstring>
 #include <stdexcept>
 
@@ -45,7 +44,6 @@ namespace pg_ha {
 namespace {
 
 constexpr uint64 look_every_ns = UINT64CONST(1000000000); // for subscribers, and for WAL to be let go
-constexpr uint64 hurry_copier_ns = UINT64CONST(120000000000);
 constexpr long nobody_reads_ms = 200, try_again_ms = 1000;
 constexpr long behind_ms_max = 20;
 
@@ -59,19 +57,16 @@ XLogRecPtr safe_position() {
     return waits ? flushed_by_quorum() : GetFlushRecPtr(nullptr);
 }
 
-bool somebody_subscribes() {
-    bool found = false;
-    LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-    for (int i = 0; i < max_replication_slots && !found; i++) {
-        ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
-        if (!slot->in_use)
-            continue;
-        SpinLockAcquire(&slot->mutex);
-        found = SlotIsLogical(slot) && is_failover_slot(slot->data) && user_of(slot) != 0;
-        SpinLockRelease(&slot->mutex);
-    }
-    LWLockRelease(ReplicationSlotControlLock);
-    return found;
+// Returns true if a consumer is reading.
+bool mark_logical_slots() {
+    const bool is_member = pg_atomic_read_u32(&shared->armed) != 0;
+    bool is_read = false;
+    for_each_slot([&](ReplicationSlot *slot) {
+        if (SlotIsLogical(slot) && is_member)
+            mark_for_failover(slot, false);
+        is_read = is_read || (is_failover_slot(slot->data) && user_of(slot) != 0);
+    });
+    return is_read;
 }
 
 // True: it has moved.
@@ -103,106 +98,119 @@ bool slot_taken() {
     return !failure.failed;
 }
 
-// The postmaster starts PostgreSQL's worker again at most every 10 s, but only when something wakes it.
-void have_copier_started() {
-    if (pg_atomic_read_u32(&shared->gate_term) != 0 && pg_atomic_read_u32(&shared->slot_copier) == 0 && slots_are_copied())
-        SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
-}
-
-// That worker sleeps for up to 30 s while no copy advances.  It logs each attempt at an unfinished copy, so this ends.
-void hurry_copier() {
-    const uint64 since = pg_atomic_read_u64(&shared->lacks_slots_since_ns);
-    if (const uint32 copier = pg_atomic_read_u32(&shared->slot_copier); copier != 0 && since != 0 && boot_now_ns() - since < hurry_copier_ns)
-        kill(static_cast<pid_t>(copier), SIGUSR1); // sets its latch
-}
-
 // How long to wait now, in ms: nobody tells when a standby has confirmed.
 long keep_slot() {
-    static uint64 looked_at = 0;
+    static uint64 looked_at = 0, marked_at = 0;
     static bool subscribed = false;
     static long behind_ms = 1;
+    SlotExchange &exchange = shared->slot_exchange;
     const uint64 now = boot_now_ns();
-    const bool look = now - looked_at >= look_every_ns;
-    if (look) {
-        looked_at = now;
-        subscribed = somebody_subscribes();
+    if (now - marked_at >= look_every_ns / 10) {
+        marked_at = now;
+        subscribed = mark_logical_slots();
+        pg_atomic_write_u32(&exchange.digest, digest_of_own_slots());
     }
-    const XLogRecPtr confirmed = RecoveryInProgress() ? InvalidXLogRecPtr : safe_position();
-    const bool moved = move_to(confirmed);
+    const bool is_read = subscribed || now < pg_atomic_read_u64(&exchange.consumer_began_ns) + look_every_ns;
+    if (is_read)
+        wake_at_wal_flush();
+    const XLogRecPtr stop = pg_atomic_read_u64(&exchange.consumers_stop_at), confirmed = safe_position();
+    const bool moved = move_to(stop == InvalidXLogRecPtr ? confirmed : std::min(confirmed, stop));
     if (moved)
         wake_subscribers();
-    if (look)
+    if (now - looked_at >= look_every_ns) {
+        looked_at = now;
         let_wal_go();
-    if (look && RecoveryInProgress()) {
-        have_copier_started();
-        hurry_copier();
     }
-    if (!subscribed || RecoveryInProgress())
+    if (!is_read || confirmed >= GetFlushRecPtr(nullptr)) {
+        behind_ms = 0;
         return nobody_reads_ms;
+    }
+    ConditionVariableCancelSleep(); // a busy server flushes too often
     behind_ms = moved ? 1 : std::min(behind_ms + 1, behind_ms_max);
     return behind_ms;
 }
 
-// ---- in PostgreSQL's worker that copies ---------------------------------------------------------------------------
-
-bool copies_slots = false;
-XLogRecPtr primary_is_at = InvalidXLogRecPtr; // with the slot that has ended the worker
-
-// Finds the next LSN in a text, and moves `text` behind it.  InvalidXLogRecPtr if there is none.
-XLogRecPtr next_lsn_in(const char *&text) {
-    constexpr char digits[] = "0123456789ABCDEF";
-    for (text += strcspn(text, digits); *text != '\0'; text += strcspn(text, digits)) {
-        unsigned high = 0, low = 0;
-        int length = 0;
-        if (sscanf(text, "%8X/%8X%n", &high, &low, &length) == 2) {
-            text += length;
-            return static_cast<uint64>(high) << 32 | low;
-        }
-        text += strspn(text, digits);
+// At a shutdown, PostgreSQL lets consumers read to the end only if the slot is there already. pg_upgrade needs that.
+void confirm_last_wal() {
+    constexpr int looks_max = 30;
+    if (MyReplicationSlot == nullptr || RecoveryInProgress() || !mark_logical_slots())
+        return;
+    for (int look = 0, quiet_looks = 0; look < looks_max && quiet_looks < 3; look++) {
+        pg_usleep(10000);
+        XLogFlush(end_of_last_record());
+        const XLogRecPtr confirmed = safe_position();
+        quiet_looks = move_to(confirmed) || confirmed < GetFlushRecPtr(nullptr) ? 0 : quiet_looks + 1;
     }
-    return InvalidXLogRecPtr;
 }
 
-// The new primary had an older copy than this server, and the consumer is away.  Each time PostgreSQL would end its worker at
-// this slot, and never come to those behind it.  The consumer has had all up to the later position, so it misses nothing here either; one that
-// names no position of its own may get the end of a transaction again.
-void move_copy_back(int, Datum) {
-    ReplicationSlot *slot = MyReplicationSlot;
-    if (primary_is_at == InvalidXLogRecPtr || !slot)
+// A standby only reserves the slot, because a process can hold just one.
+long take_step() {
+    static bool has_slot = false;
+    has_slot = has_slot || slot_taken();
+    if (RecoveryInProgress()) {
+        if (MyReplicationSlot != nullptr)
+            ReplicationSlotRelease();
+        return copy_slots();
+    }
+    if (has_slot && MyReplicationSlot == nullptr)
+        has_slot = slot_taken();
+    stop_copying_slots();
+    if (!has_slot)
+        (void)mark_logical_slots();
+    return has_slot ? keep_slot() : try_again_ms;
+}
+
+// ---- in a consumer's process --------------------------------------------------------------------------------------
+
+void begin_to_decode() {
+    if (!failover_slots_possible() || RecoveryInProgress())
         return;
-    SpinLockAcquire(&slot->mutex);
-    slot->data.confirmed_flush = primary_is_at;
-    SpinLockRelease(&slot->mutex);
-    ReplicationSlotMarkDirty();
-    ReplicationSlotSave();
-    ereport(LOG, (errmsg("pg_ha: moving the copy of replication slot \"%s\" back to its position on the primary", NameStr(slot->data.name)),
-                  errdetail("Otherwise PostgreSQL would synchronize no other slots until this slot's consumer reads again.")));
+    (void)mark_logical_slots();
+    pg_atomic_write_u64(&shared->slot_exchange.consumer_began_ns, boot_now_ns());
+    if (Latch *worker = shared->slot_exchange.worker_latch)
+        SetLatch(worker);
+}
+
+const PQcommMethods *methods_below = nullptr;
+
+// A walsender has its slot when it answers START_REPLICATION, and has read no WAL yet. The last byte of its keepalive
+// asks the consumer to confirm what it has.
+int put_stream_message(char type, const char *body, size_t length) {
+    constexpr size_t keepalive_bytes = 18;
+    SlotExchange &exchange = shared->slot_exchange;
+    if (type == 'W' && MyReplicationSlot != nullptr && SlotIsLogical(MyReplicationSlot)) {
+        begin_to_decode();
+        while (pg_atomic_read_u32(&exchange.streams_wait) != 0)
+            nap();
+    }
+    if (type != 'd' || length != keepalive_bytes || body[0] != 'k' || pg_atomic_read_u64(&exchange.consumers_stop_at) == 0)
+        return methods_below->putmessage(type, body, length);
+    char keepalive[keepalive_bytes];
+    memcpy(keepalive, body, length);
+    keepalive[length - 1] = 1;
+    return methods_below->putmessage(type, keepalive, length);
 }
 
 } // namespace
 
-// Only the error has the primary's position.  It is an internal error with two LSNs: the slot's own, and an earlier one.
-void note_copy_ahead(const ErrorData *error) {
-    if (!copies_slots || error->elevel != ERROR || error->sqlerrcode != ERRCODE_INTERNAL_ERROR || !error->detail || !MyReplicationSlot)
+void watch_logical_stream() {
+    static PQcommMethods methods;
+    if (!am_db_walsender || !failover_slots_possible())
         return;
-    const char *rest = error->detail;
-    const XLogRecPtr first = next_lsn_in(rest), second = next_lsn_in(rest);
-    if (first != second && std::max(first, second) == MyReplicationSlot->data.confirmed_flush)
-        primary_is_at = std::min(first, second);
+    methods_below = PqCommMethods;
+    methods = *methods_below;
+    methods.putmessage = put_stream_message;
+    PqCommMethods = &methods;
 }
 
-void watch_slot_copier() {
-    if (MyBackendType == B_BACKEND) // pg_sync_replication_slots(): whoever calls it is told
-        return;
-    copies_slots = true;
-    before_shmem_exit(move_copy_back, static_cast<Datum>(0));
+[[gnu::hot]] void before_decoding_function(Oid function) {
+    if (function == F_PG_LOGICAL_SLOT_GET_CHANGES || function == F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES ||
+        function == F_PG_LOGICAL_SLOT_PEEK_CHANGES || function == F_PG_LOGICAL_SLOT_PEEK_BINARY_CHANGES ||
+        function == F_PG_REPLICATION_SLOT_ADVANCE)
+        begin_to_decode();
 }
 
 bool failover_slots_possible() { return has_failover_slots && wal_level >= WAL_LEVEL_LOGICAL && max_replication_slots > 0; }
-
-bool slots_are_copied() {
-    return failover_slots_possible() && strcmp(GetConfigOption("sync_replication_slots", false, false), "on") == 0;
-}
 
 void failover_slots_install() {
     if (failover_slots_possible() && !is_set("synchronized_standby_slots")) // a server that is no member may have its own
@@ -213,9 +221,7 @@ void failover_slots_of_member() {
     if (!failover_slots_possible())
         return;
     SetConfigOption("synchronized_standby_slots", confirmed_slot, PGC_POSTMASTER, PGC_S_OVERRIDE);
-    SetConfigOption("primary_slot_name", confirmed_slot, PGC_POSTMASTER, PGC_S_OVERRIDE);
-    if (slots_are_copied()) // else PostgreSQL does not copy
-        SetConfigOption("hot_standby_feedback", "on", PGC_POSTMASTER, PGC_S_OVERRIDE);
+    SetConfigOption("sync_replication_slots", "off", PGC_POSTMASTER, PGC_S_OVERRIDE); // it would compete for the copies
 }
 
 } // namespace pg_ha
@@ -225,10 +231,12 @@ void pg_ha_subscribers_main(Datum) {
     pqsignal(SIGHUP, SignalHandlerForConfigReload);
     pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
     BackgroundWorkerUnblockSignals();
-    for (bool taken = false; !ShutdownRequestPending;) {
-        taken = taken || slot_taken();
-        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, taken ? keep_slot() : try_again_ms,
-                        PG_WAIT_EXTENSION);
+    BackgroundWorkerInitializeConnection(nullptr, nullptr, 0); // releasing a slot needs an entry in the process array
+    before_shmem_exit([](int, Datum) { shared->slot_exchange.worker_latch = nullptr; }, 0);
+    shared->slot_exchange.worker_latch = MyLatch;
+    while (!ShutdownRequestPending) {
+        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, take_step(), PG_WAIT_EXTENSION);
+        ConditionVariableCancelSleep();
         ResetLatch(MyLatch);
         CHECK_FOR_INTERRUPTS();
         if (ConfigReloadPending) {
@@ -236,5 +244,6 @@ void pg_ha_subscribers_main(Datum) {
             ProcessConfigFile(PGC_SIGHUP);
         }
     }
+    confirm_last_wal();
     proc_exit(1); // 1: start again if somebody terminated us
 }

@@ -17,11 +17,10 @@ inline constexpr char confirmed_slot[] = "pg_ha_confirmed";
 void failover_slots_install();   // from _PG_init, before the workers are registered
 bool failover_slots_possible();  // on this version, with these settings
 void failover_slots_of_member(); // before recovery
-bool slots_are_copied();         // sync_replication_slots is on here, and works
-void watch_slot_copier();        // in PostgreSQL's worker that copies, before it connects
 
 // For hooks.cpp.
-void note_copy_ahead(const ErrorData *error);
+void watch_logical_stream();
+void before_decoding_function(Oid function);
 
 } // namespace pg_ha
 

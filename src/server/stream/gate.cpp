@@ -17,7 +17,6 @@
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
 #include "archive_restore.hpp"
-#include "failover_slots.hpp"
 #include "fork_segment.hpp"
 #include "other_passwords.hpp"
 #include "publisher.hpp"
@@ -82,6 +81,9 @@ char first_segment[MAXFNAMELEN]; // name of the WAL file that the stream begins 
 constexpr int status_bytes = 34;
 constexpr int status_flush_offset = 9;
 char last_status[status_bytes];
+
+constexpr int feedback_bytes = 25;
+constexpr int feedback_catalog_offset = 17;
 
 bool is_member() { return pg_atomic_read_u32(&shared->armed) != 0; }
 bool is_subscriber() { return is_member() && IsLogicalWorker(); }
@@ -191,40 +193,7 @@ void wait_for_gate() {
     }
 }
 
-void forget_slot_copier(int, Datum) {
-    uint32 self = static_cast<uint32>(MyProcPid); // another may have come since
-    pg_atomic_compare_exchange_u32(&shared->slot_copier, &self, 0);
-}
-
-// PostgreSQL copies failover slots over an ordinary session with the primary.  Recovery waits for the end of that before a
-// promotion, so nothing is waited for here, and the node worker ends this process when it shuts the gate.
-WalReceiverConn *connect_to_copy_slots(const ConnectRequest &request) {
-    Conninfo upstream;
-    uint32 other = 0;
-    if (!pg_atomic_compare_exchange_u32(&shared->slot_copier, &other, static_cast<uint32>(MyProcPid)) && other != static_cast<uint32>(MyProcPid)) {
-        *request.error = psprintf("process %u is already synchronizing the slots", other);
-        return nullptr;
-    }
-    static bool registered = false; // pg_sync_replication_slots() may be called again and again
-    if (!registered) {
-        before_shmem_exit(forget_slot_copier, static_cast<Datum>(0));
-        watch_slot_copier();
-    }
-    registered = true;
-    pg_memory_barrier();
-    WalReceiverConn *made = nullptr;
-    if (copy_upstream(gate_is_open, &upstream) != 0)
-        made = connect_by(stock.walrcv_connect, request, psprintf("%s dbname=postgres", upstream));
-    else
-        *request.error = pstrdup("this server follows no primary");
-    if (!made)
-        forget_slot_copier(0, 0);
-    return made;
-}
-
 WalReceiverConn *gated_connect(const ConnectRequest &request) {
-    if (is_member() && !request.replication)
-        return connect_to_copy_slots(request);
     if (!request.physical || !is_member())
         return connect_by(stock.walrcv_connect, request, request.conninfo);
 
@@ -311,7 +280,6 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     note_stream_start({stream_timeline, from.startpoint});
     if (!XLogRecPtrIsInvalid(GetXLogReplayRecPtr(nullptr)) && !planted(Bug::next_segment_asked))
         from.startpoint = Min(from.startpoint, segment_of_replay());
-    from.slotname = nullptr; // members stream without slots (retention.cpp); the setting is for failover slots
     extend_truncated_segments(stream_timeline, from.startpoint, options->startpoint);
     make_fork_segments(from.proto.physical.startpointTLI, from.startpoint);
     if (segment_is_sound() && !planted(Bug::diverged_streams))
@@ -372,6 +340,10 @@ void note_missing_wal() {
         ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("pg_ha: standby status message has %d bytes, not %d", nbytes, status_bytes),
                         errhint("Install a release of pg_ha that supports this release of PostgreSQL.")));
     }
+    // A walsender without a slot would apply the catalog_xmin to all tables, so heartbeats carry it instead.
+    char feedback[feedback_bytes] = {};
+    if (buffer[0] == 'h' && nbytes == feedback_bytes && pg_atomic_read_u32(&shared->slot_exchange.needs_catalog_feedback) == 0)
+        buffer = static_cast<char *>(memcpy(feedback, buffer, feedback_catalog_offset));
     pg_atomic_write_u32(&shared->gate_sending, 1);
     pg_memory_barrier();
     if (!connection_is_valid())
@@ -420,13 +392,9 @@ void ask_if_silent() {
     return length;
 }
 
-// A session that has called pg_sync_replication_slots() may live on.
-void gated_disconnect(WalReceiverConn *conn) {
-    forget_slot_copier(0, 0);
-    stock.walrcv_disconnect(conn);
-}
-
 } // namespace
+
+uint32 current_upstream(Conninfo *conninfo) { return copy_upstream(gate_is_open, conninfo); }
 
 void gate_install() {
     // Once loaded here, walreceiver's own load_file() is a no-op and leaves our entries in place.
@@ -436,7 +404,6 @@ void gate_install() {
     stock = *WalReceiverFunctions;
     // Changed in place: a minor release may append entries that our copy of the table lacks.
     WalReceiverFunctions->walrcv_connect = connect_entry<gated_connect>;
-    WalReceiverFunctions->walrcv_disconnect = gated_disconnect;
     WalReceiverFunctions->walrcv_identify_system = gated_identify_system;
     WalReceiverFunctions->walrcv_startstreaming = gated_startstreaming;
     WalReceiverFunctions->walrcv_receive = gated_receive;

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A standby's copies of the primary's logical slots, from PostgreSQL 17 on. See slot_copies.cpp.
+#pragma once
+
+namespace pg_ha {
+
+// False for a standby that is delayed, or that no election would promote.
+bool makes_slot_copies();
+
+// In the subscribers worker. The first returns how long to wait, in milliseconds.
+long copy_slots();
+void stop_copying_slots();
+
+} // namespace pg_ha
