@@ -172,6 +172,9 @@ sub is_home {
     my ($name) = @_;
     my $as_before = $last_release ? '' : 'AND NOT EXISTS (SELECT FROM ' . $faults->changed_settings . ')';
     return 0 if ($cluster->try_sql($name, "$home $as_before FROM ha_cluster c", 5))[1] ne 't';
+    # A switchover may still wait for a checkpoint or for copies of slots, even if its caller has gone.
+    my $switchovers = q{SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query ~ 'ha_[s]witchover'};
+    return 0 if ($cluster->try_sql($name, $switchovers, 5))[1] ne '0';
     for my $other (grep { $_ ne $name } $cluster->names) {
         return 0 if ($cluster->try_sql($other, "SELECT pg_is_in_recovery() AND name = '$name' FROM ha_primary()", 5))[1] ne 't';
     }
