@@ -177,8 +177,10 @@ bool get(const wire::Outside &in, Outside &out) {
         if (out.schema && out.schema->size() < schema_results_max)
             out.schema->push_back({static_cast<std::uint32_t>(result >> 32), static_cast<std::uint32_t>(result)});
     const auto keys = [](const auto &all) { return std::vector<std::uint32_t>(all.begin(), all.begin() + std::min<int>(all.size(), shared_slots_max)); };
-    out.logical_slots = {keys(in.failover_slots()), in.slots_at_risk(), keys(in.slot_copies()), in.synchronizes_slots(),
-                         {}, in.slots_lost(), in.accepts_slot_risk(), in.catalog_xmin()};
+    out.logical_slots = {keys(in.failover_slots()), in.slots_at_risk(), keys(in.slot_copies()), in.synchronizes_slots()};
+    out.logical_slots.lost = in.slots_lost();
+    out.logical_slots.accepts_risk = in.accepts_slot_risk();
+    out.logical_slots.catalog_xmin = in.catalog_xmin();
     if (in.has_slot_digest())
         out.logical_slots.digest = in.slot_digest();
     for (const std::string &name : in.remembered_slots())

@@ -31,8 +31,8 @@ std::set<std::string> lasting_slots(Session &session, const std::string &conditi
 
 LostSlots lost_slots(Cluster &cluster, Session &primary, const std::vector<Address> &successors) {
     const std::set<std::string> slots = lasting_slots(primary, "true");
-    const auto never_copied = primary.version() < 170000 ? lasting_slots(primary, "slot_type = 'logical'")
-                                                         : std::set<std::string>{};
+    const auto never_copied =
+        primary.version() < 170000 ? lasting_slots(primary, "slot_type = 'logical'") : std::set<std::string>{};
     std::set<std::string> lost;
     LostSlots result;
     for (const Address &successor : successors) {

@@ -308,7 +308,8 @@ bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *o
             if (!survives_unknown_to_primary(cluster, primary.session))
                 Consent{}.require(std::string(failure.what()) + "\nSwitch over anyway?");
         } catch (const Failure &) {
-            throw Failure(failure.what(), primary.name + " remains the primary, because that was not confirmed. Drop a slot that is no longer used. To give the slots up, add --accept-slot-loss.");
+            throw Failure(failure.what(), primary.name + " remains the primary, because that was not confirmed. "
+                                                         "Drop a slot that is no longer used. To give the slots up, add --accept-slot-loss.");
         }
     }
     set_if_known(primary.session, "pg_ha.refuse_slot_loss", "off");

@@ -7,8 +7,17 @@
 
 namespace pg_ha::cli {
 
-enum class Reason { rejoining, lower_limits, read_replica, removal_planned, link_refused, delayed, awaits_delay,
-                    slots_at_risk, slots_lost };
+enum class Reason {
+    rejoining,
+    lower_limits,
+    read_replica,
+    removal_planned,
+    link_refused,
+    delayed,
+    awaits_delay,
+    slots_at_risk,
+    slots_lost
+};
 
 bool has_reason(const Answer &members, std::size_t row, Reason reason);
 

@@ -159,6 +159,26 @@ TEST_F(StandIn, APrimaryWhosePriorityBecomesZeroHandsOver) {
     EXPECT_EQ(role(), Role::deposed);
 }
 
+TEST_F(StandIn, ItStaysThePrimaryWhileItWouldLoseSlots) {
+    start_as_primary();
+    settings.priority = 0;
+    for (const bool keeps_slots : {true, false}) {
+        step(Sampled{.local = local, .history = {}, .probes = {.keeps_slots = keeps_slots}});
+        node->reconfigure(settings);
+        for (int i = 0; i < 10 && role() == Role::primary; ++i) {
+            LocalState theirs;
+            theirs.position_known = theirs.streaming = true;
+            theirs.position = local.position;
+            theirs.replayed = local.position.lsn;
+            answer(2, 1, theirs);
+            answer(3, 1, theirs);
+            now += milliseconds(100);
+            step(Tick{});
+        }
+        EXPECT_EQ(role(), keeps_slots ? Role::primary : Role::deposed);
+    }
+}
+
 // -- where the settings of now are not those of the record
 
 TEST_F(StandIn, WhoIsNamedAsSuccessorLeadsWhateverItsPriorityHasBecome) {

@@ -88,11 +88,11 @@ std::string database_name(Oid database) {
 
 void add_name(std::string &names, const std::string &name) { names.append(names.empty() ? "" : ", ").append(name); }
 
-// The voters that an election may promote, and that have no finished copy.
+// The voters that an election may promote now, and that have no finished copy.
 std::string successors_without(const UserSlot &slot, const Snapshot &snapshot, const HeardSlots &heard) {
     std::string names;
     for (const MemberRow &member : std::span(snapshot.members, static_cast<std::size_t>(snapshot.member_count)))
-        if (!member.self && member.voter && member.priority > 0 && strcmp(member.kind, "data") == 0 &&
+        if (!member.self && member.voter && member.priority > 0 && strcmp(member.kind, "data") == 0 && strcmp(member.liveness, "unreachable") != 0 &&
             !(member.resources[Resource::apply_delay] > 0) && copy_on(member, slot, heard) != SlotCopy::finished)
             add_name(names, member.name);
     return names;
@@ -279,7 +279,7 @@ uint32 needed_catalog_xmin() {
         for_each_slot([&oldest](const ReplicationSlot *slot) {
             const TransactionId own = slot->effective_catalog_xmin;
             const bool counts = is_copy(slot->data) ? guc_voter && makes_slot_copies() : hot_standby_feedback;
-            if (counts && TransactionIdIsNormal(own) && !is_invalidated(slot->data) && strncmp(NameStr(slot->data.name), "pg_ha_", 6) != 0)
+            if (counts && TransactionIdIsNormal(own) && !is_invalidated(slot->data) && (SlotIsLogical(slot) || is_of_user(slot->data)))
                 oldest = TransactionIdOlder(oldest, own);
         });
     });

@@ -54,7 +54,7 @@ constexpr int slot_name_bytes = 32;
 struct Work {
     bool standby = false;
     uint64 due = 0;
-    uint32 changes = 0; // SlotExchange
+    uint32 changes = 0;         // SlotExchange
     XLogSegNo oldest_found = 0; // in pg_wal, when this process began
     MemoryContext memory = nullptr;
     RetentionRule rule;

@@ -189,10 +189,11 @@ void report_lost_slots(const char *names) {
                 (errcode(errcode_slots_lost), errmsg("the switchover loses these replication slots: %s", names),
                  errdetail("A successor has no finished copy; ha_slots there shows why. Logical slots are copied from "
                            "PostgreSQL 17 on. A consumer that loses its slot misses changes."),
-                 guc_refuse_slot_loss ? errhint("Drop a slot that is no longer used with pg_drop_replication_slot(). To "
-                                                "give the slots up, SET pg_ha.refuse_slot_loss = off, or add "
-                                                "--accept-slot-loss to pg_hactl.")
-                                      : 0));
+                 guc_refuse_slot_loss
+                     ? errhint("Drop a slot that is no longer used with pg_drop_replication_slot(). To "
+                               "give the slots up, SET pg_ha.refuse_slot_loss = off, or add "
+                               "--accept-slot-loss to pg_hactl.")
+                     : 0));
 }
 
 bool checkpoint_before_switchover(const char *successor) {

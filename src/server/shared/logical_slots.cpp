@@ -14,12 +14,14 @@ namespace pg_ha {
 bool UserSlot::is_lasting() const {
     unsigned subscription = 0;
     unsigned table = 0;
-    return !is_invalidated(data) && sscanf(name(), "pg_%u_sync_%u_", &subscription, &table) != 2; // NOLINT(cert-err34-c)
+    return !is_invalidated(data) &&
+           sscanf(name(), "pg_%u_sync_%u_", &subscription, &table) != 2; // NOLINT(cert-err34-c)
 }
 
 bool is_of_user(const SlotData &slot) {
     const std::string_view name = NameStr(slot.name);
-    return slot.persistency == RS_PERSISTENT && !name.starts_with("pg_ha_") && name != conflict_slot;
+    return slot.persistency == RS_PERSISTENT &&
+           (slot.database != InvalidOid || (!name.starts_with("pg_ha_") && name != conflict_slot));
 }
 
 std::vector<UserSlot> user_slots() {

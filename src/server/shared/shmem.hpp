@@ -536,8 +536,8 @@ uint64 boot_now_ns();           // CLOCK_BOOTTIME, vDSO, ~25 ns
 void make_readable(char *text); // bytes that are no character in this database's encoding become question marks
 // Copies of what others write, with readable texts.  False: none was ever written, or the writer is stuck.
 bool read_snapshot(Snapshot *out);
-bool read_snapshot_head(Snapshot *out); // all but members and links: for those who wait
-SlotTable read_slots(); // may throw
+bool read_snapshot_head(Snapshot *out);                     // all but members and links: for those who wait
+SlotTable read_slots();                                     // may throw
 bool post_manager_note(const char *code, const char *text); // manager worker only; false: no room
 void remind_postmaster();                                   // that a worker is missing
 bool take_manager_note(ManagerNote *out);                   // node worker only

@@ -74,7 +74,8 @@ void follow_members_login(const char *conninfo, void *) {
         set_tls_files(own_certificate, own_certificate, PGC_S_DYNAMIC_DEFAULT);
     offers_tls = true;
     SetConfigOption("ssl", "on", PGC_SIGHUP, PGC_S_OVERRIDE);
-    if (!IsUnderPostmaster && uses_own_certificate() && access(own_certificate, F_OK) != 0 && !only_asks_for_a_setting())
+    if (!IsUnderPostmaster && uses_own_certificate() && access(own_certificate, F_OK) != 0 &&
+        !only_asks_for_a_setting())
         write_own_certificate();
 }
 

@@ -112,7 +112,8 @@ void drop_copy(const UserSlot &copy, const char *why) {
     const DatabaseLock lock(copy.data.database);
     if (const std::string error = drop_slot(copy.name()); !error.empty())
         throw std::runtime_error(error);
-    guarded([&] { ereport(LOG, (errmsg("pg_ha: dropped the copy of replication slot \"%s\": %s", copy.name(), why))); });
+    guarded(
+        [&] { ereport(LOG, (errmsg("pg_ha: dropped the copy of replication slot \"%s\": %s", copy.name(), why))); });
     hurry_slot_pass();
 }
 
@@ -313,7 +314,9 @@ long copy_if_due() {
 
 } // namespace
 
-bool makes_slot_copies() { return failover_slots_possible() && guc_failover_priority > 0 && recovery_min_apply_delay == 0; }
+bool makes_slot_copies() {
+    return failover_slots_possible() && guc_failover_priority > 0 && recovery_min_apply_delay == 0;
+}
 
 long copy_slots() {
     long wait_ms = 2 * round_ms;
