@@ -88,6 +88,9 @@ struct SharedSlots {
     // Of the positions of the primary's logical slots, as this member last saw them. Release 1.6 sends none.
     std::optional<std::uint32_t> digest{};
 
+    // Standby only: it had received WAL up to here when it last read the primary's slots.
+    Lsn copied_at = Lsn::none;
+
     bool operator==(const SharedSlots &) const = default;
 };
 

@@ -239,7 +239,7 @@ constexpr std::array<UtilityWrapper, 11> utility_wrappers = {
     if (is_call) {
         check_caller_of(object);
         note_signal_function(object);
-        before_decoding_function(object);
+        before_slot_function(object);
         decline_function_unless_read(object); // before the fence, as for a query
     }
     if (previous.object_access != nullptr)
@@ -282,6 +282,7 @@ void on_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state)
     join_at_transaction_end(event);
     config::at_transaction_end(event);
     request_scan_at_commit(event);
+    announce_slot_changes();
     wait_for_upgrade(event);
     admission_at_transaction_event(event);
     register_upgrade_note();

@@ -451,7 +451,7 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         EXPECT_EQ(heard(tried).schema, std::vector(std::min(count, schema_results_max), SchemaResult{0xF0000001, outcome_unfinished}));
     }
     Outside copying;
-    copying.logical_slots = {{1, 0xF0000001}, "feed", std::vector<std::uint32_t>(shared_slots_max, 7), true, {"feed", "gone"}, "gone", true, 731, 0};
+    copying.logical_slots = {{1, 0xF0000001}, "feed", std::vector<std::uint32_t>(shared_slots_max, 7), true, {"feed", "gone"}, "gone", true, 731, 0, Lsn{9}};
     EXPECT_EQ(heard(copying).logical_slots, copying.logical_slots);
     copying.logical_slots.copies.push_back(8);
     EXPECT_EQ(heard(copying).logical_slots.copies.size(), shared_slots_max);

@@ -56,7 +56,8 @@ void tell_own_slots(Outside &own) {
                          .lost = head.lost,
                          .accepts_risk = head.accepts_risk,
                          .catalog_xmin = head.catalog_xmin,
-                         .digest = pg_atomic_read_u32(&shared->slot_exchange.digest)};
+                         .digest = pg_atomic_read_u32(&shared->slot_exchange.digest),
+                         .copied_at = Lsn{pg_atomic_read_u64(&shared->slot_exchange.copied_at)}};
     if (head.is_primary)
         own.slots.emplace();
     for (const SlotNote &note : newest.rows)

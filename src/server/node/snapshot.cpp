@@ -47,6 +47,7 @@ void fill_verdict(const MemberStatus &from, MemberRow *row) {
 void fill_slots(const MemberStatus &from, const SharedSlots &slots, MemberRow *row) {
     row->synchronizes_slots = slots.synchronizes;
     row->has_slot_digest = slots.digest.has_value();
+    row->slots_copied_at = raw(slots.copied_at);
     row->slot_digest = slots.digest.value_or(0);
     row->catalog_xmin = from.self || outside_board().has_heard(from.member.id) ? slots.catalog_xmin : unknown_catalog_xmin;
     const auto add = [row](const char *code, const std::string &text) {

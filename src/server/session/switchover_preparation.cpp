@@ -73,13 +73,18 @@ template <class IsDone> bool wait_in_preparation(const char *name, const char *w
     }
 }
 
+// A copy that has not been renewed since this record may be that of an earlier slot with the same name.
+XLogRecPtr switchover_record = InvalidXLogRecPtr;
+
 // Passes each slot that a switchover can lose to `visit`, with the state of its copy on the member.
 template <class Visit> void for_each_copy(const MemberRow &member, Visit visit) {
     config::raise_on_failure([&] {
         const HeardSlots heard = heard_slots();
+        const bool is_stale =
+            member.synchronizes_slots && member.has_slot_digest && member.slots_copied_at < switchover_record;
         for (const UserSlot &slot : user_slots())
             if (slot.is_lasting())
-                visit(slot, copy_on(member, slot, heard));
+                visit(slot, is_stale && slot.is_logical() ? SlotCopy::under_way : copy_on(member, slot, heard));
     });
 }
 
@@ -134,6 +139,9 @@ bool copy_slots_before_switchover(const char *successor) {
         return !is_under_way;
     };
     hurry_slot_pass();
+    switchover_record = InvalidXLogRecPtr;
+    if (digest_of_own_slots() != 0 && successor_to_prepare(look_at_snapshot(), successor) != nullptr)
+        XLogFlush(switchover_record = log_empty_message("pg_ha"));
     const char *what = "its copies of replication slots";
     wait_in_preparation(successor, what, guc_slot_copy_timeout_ms, has_copies);
     wait_in_preparation(successor, what, slot_lists_wait_ms, lists_are_current);

@@ -76,6 +76,7 @@ struct MemberRow {
     // Outside::logical_slots
     bool synchronizes_slots, has_slot_digest;
     uint32 slot_digest, catalog_xmin;
+    uint64 slots_copied_at;
 
     // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
     bool has_verdict, can_serve, can_be_promoted;

@@ -69,6 +69,7 @@ struct SlotExchange {
     // The problem keeps it from copying a slot.
     Latch *worker_latch;
     pg_atomic_uint32 digest;
+    pg_atomic_uint64 copied_at;
     Versioned<char[256]> problem;
 
     // Writer: any consumer. When one last began to read (BOOTTIME).

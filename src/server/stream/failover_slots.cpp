@@ -171,6 +171,8 @@ void begin_to_decode() {
         SetLatch(worker);
 }
 
+bool changes_slots = false; // this transaction
+
 const PQcommMethods *methods_below = nullptr;
 
 // A walsender has its slot when it answers START_REPLICATION, and has read no WAL yet. The last byte of its keepalive
@@ -178,6 +180,8 @@ const PQcommMethods *methods_below = nullptr;
 int put_stream_message(char type, const char *body, size_t length) {
     constexpr size_t keepalive_bytes = 18;
     SlotExchange &exchange = shared->slot_exchange;
+    if (type == 'Z') // the command may have created or dropped a slot
+        hurry_slot_pass();
     if (type == 'W' && MyReplicationSlot != nullptr && SlotIsLogical(MyReplicationSlot)) {
         begin_to_decode();
         while (pg_atomic_read_u32(&exchange.streams_wait) != 0)
@@ -195,7 +199,7 @@ int put_stream_message(char type, const char *body, size_t length) {
 
 void watch_logical_stream() {
     static PQcommMethods methods;
-    if (!am_db_walsender || !failover_slots_possible())
+    if (!am_db_walsender)
         return;
     methods_below = PqCommMethods;
     methods = *methods_below;
@@ -203,11 +207,20 @@ void watch_logical_stream() {
     PqCommMethods = &methods;
 }
 
-[[gnu::hot]] void before_decoding_function(Oid function) {
+[[gnu::hot]] void before_slot_function(Oid function) {
     if (function == F_PG_LOGICAL_SLOT_GET_CHANGES || function == F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES ||
         function == F_PG_LOGICAL_SLOT_PEEK_CHANGES || function == F_PG_LOGICAL_SLOT_PEEK_BINARY_CHANGES ||
         function == F_PG_REPLICATION_SLOT_ADVANCE)
         begin_to_decode();
+    else if (function == F_PG_CREATE_LOGICAL_REPLICATION_SLOT || function == F_PG_CREATE_PHYSICAL_REPLICATION_SLOT ||
+             function == F_PG_DROP_REPLICATION_SLOT)
+        changes_slots = true;
+}
+
+[[gnu::hot]] void announce_slot_changes() {
+    if (changes_slots)
+        hurry_slot_pass();
+    changes_slots = false;
 }
 
 bool failover_slots_possible() { return has_failover_slots && wal_level >= WAL_LEVEL_LOGICAL && max_replication_slots > 0; }

@@ -20,7 +20,8 @@ void failover_slots_of_member(); // before recovery
 
 // For hooks.cpp.
 void watch_logical_stream();
-void before_decoding_function(Oid function);
+void before_slot_function(Oid function);
+void announce_slot_changes(); // at the end of a transaction
 
 } // namespace pg_ha
 

@@ -47,8 +47,8 @@ constexpr uint64 idle_round_ns = UINT64CONST(2000000000), problem_after_ns = UIN
 // A switchover's drain would hold a query of the view pg_replication_slots. An empty parameter selects all slots.
 constexpr char slots_query[] =
     "SELECT slot_name, plugin, datoid, two_phase, catalog_xmin, restart_lsn - '0/0', confirmed_flush_lsn - '0/0' "
-    "FROM pg_get_replication_slots() WHERE $1 IN ('', slot_name) AND NOT temporary AND invalidation_reason IS NULL "
-    "AND confirmed_flush_lsn IS NOT NULL";
+    "FROM pg_get_replication_slots() WHERE $1::text IN ('', slot_name::text) AND NOT temporary "
+    "AND invalidation_reason IS NULL AND confirmed_flush_lsn IS NOT NULL";
 
 // The state file of a slot has this many bytes before its SlotData.
 constexpr std::size_t state_header_bytes = 16;
@@ -77,6 +77,10 @@ private:
 };
 
 XLogSegNo segment_of(XLogRecPtr lsn) { return lsn / static_cast<uint64>(wal_segment_size); }
+
+XLogRecPtr end_of_received_wal() {
+    return std::max(GetWalRcvFlushRecPtr(nullptr, nullptr), GetXLogReplayRecPtr(nullptr));
+}
 
 bool is_usable(const UserSlot &copy) {
     return !is_invalidated(copy.data) && segment_of(copy.data.restart_lsn) > XLogGetLastRemovedSegno();
@@ -122,6 +126,7 @@ class Copier {
 public:
     // Returns why a slot has no copy, or an empty text.
     std::string copy_all(const HeardSlots &heard) {
+        const XLogRecPtr began_at = end_of_received_wal();
         std::vector<SlotData> slots = read_slots_of_primary("");
         drop_obsolete(slots, heard);
         std::string problem;
@@ -138,6 +143,7 @@ public:
                 ReplicationSlotsComputeRequiredLSN();
             });
         pg_atomic_write_u32(&shared->slot_exchange.digest, digest);
+        pg_atomic_write_u64(&shared->slot_exchange.copied_at, began_at);
         return problem;
     }
 
@@ -182,8 +188,7 @@ private:
     }
 
     std::string copy_one(SlotData &slot) {
-        for (const uint64 since = boot_now_ns();
-             std::max(GetWalRcvFlushRecPtr(nullptr, nullptr), GetXLogReplayRecPtr(nullptr)) < slot.confirmed_flush;)
+        for (const uint64 since = boot_now_ns(); end_of_received_wal() < slot.confirmed_flush;)
             primary_.wait(since);
         const std::vector<UserSlot> here = user_slots();
         const auto copy = std::ranges::find(here, std::string_view(NameStr(slot.name)), &UserSlot::name);
@@ -206,7 +211,7 @@ private:
             return "its consumer still needs WAL that this standby lacks";
         if (const Failure refusal = run_cpp([&slot] { guarded([&slot] { begin_copy(slot); }); }); refusal.failed)
             return refusal.text;
-        const QueryResult mappings = primary_.ask("SELECT $1 || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
+        const QueryResult mappings = primary_.ask("SELECT $1::text || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
         for (int row = 0; row < PQntuples(mappings.get()); row++)
             fetch(PQgetvalue(mappings.get(), row, 0));
         if (!complete(slot) || !has_wal())
