@@ -95,8 +95,10 @@ bool lists_are_current(const MemberRow &successor) {
         std::vector<uint32> keys;
         const HeardSlots heard = heard_slots();
         for (const UserSlot &slot : user_slots()) {
+            if (!slot.is_lasting())
+                continue;
             keys.push_back(slot_key(slot.name()));
-            if (slot.is_lasting() && !slot.is_logical() && copy_on(successor, slot, heard) != SlotCopy::finished)
+            if (!slot.is_logical() && copy_on(successor, slot, heard) != SlotCopy::finished)
                 is_current = false;
         }
         const OwnSlots own = own_slots();
