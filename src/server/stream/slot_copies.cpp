@@ -82,6 +82,10 @@ XLogRecPtr end_of_received_wal() {
     return std::max(GetWalRcvFlushRecPtr(nullptr, nullptr), GetXLogReplayRecPtr(nullptr));
 }
 
+bool has_wal_from(XLogRecPtr lsn) {
+    return segment_of(lsn) > XLogGetLastRemovedSegno() && segment_of(lsn) >= first_segment_in_directory();
+}
+
 bool is_usable(const UserSlot &copy) {
     return !is_invalidated(copy.data) && segment_of(copy.data.restart_lsn) > XLogGetLastRemovedSegno();
 }
@@ -196,25 +200,30 @@ private:
             return create(slot);
         if (!is_copy(copy->data))
             return "this standby has a slot of its own with that name";
-        if (copy->data.database == slot.database && strcmp(NameStr(copy->data.plugin), NameStr(slot.plugin)) == 0) {
-            move(copy->data, slot);
+        const SlotData &own = copy->data;
+        const bool is_alike = own.database == slot.database && strcmp(NameStr(own.plugin), NameStr(slot.plugin)) == 0;
+        if (is_alike && slot.restart_lsn >= own.restart_lsn &&
+            TransactionIdFollowsOrEquals(slot.catalog_xmin, own.catalog_xmin)) {
+            move(own, slot);
             return "";
         }
-        drop_copy(*copy, "the primary has another slot with that name");
+        // A new primary may have had an older copy than this server. The consumer has confirmed the later position too.
+        if (is_alike && !has_wal_from(slot.restart_lsn))
+            return "";
+        drop_copy(*copy, "the primary has an older copy, or another slot with that name");
         return create(slot);
     }
 
     std::string create(SlotData &slot) {
         const DatabaseLock lock(slot.database);
-        const auto has_wal = [&slot] { return segment_of(slot.restart_lsn) > XLogGetLastRemovedSegno(); };
-        if (!has_wal() || segment_of(slot.restart_lsn) < first_segment_in_directory())
+        if (!has_wal_from(slot.restart_lsn))
             return "its consumer still needs WAL that this standby lacks";
         if (const Failure refusal = run_cpp([&slot] { guarded([&slot] { begin_copy(slot); }); }); refusal.failed)
             return refusal.text;
         const QueryResult mappings = primary_.ask("SELECT $1::text || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
         for (int row = 0; row < PQntuples(mappings.get()); row++)
             fetch(PQgetvalue(mappings.get(), row, 0));
-        if (!complete(slot) || !has_wal())
+        if (!complete(slot) || !has_wal_from(slot.restart_lsn))
             return "it moves too quickly";
         guarded([&slot] {
             MyReplicationSlot->data.two_phase_at = slot.two_phase_at;
@@ -224,10 +233,7 @@ private:
         return "";
     }
 
-    // A new primary may have an older copy than this server. The consumer has confirmed the later position too.
     void move(const SlotData &copy, SlotData &slot) {
-        if (slot.restart_lsn < copy.restart_lsn || TransactionIdPrecedes(slot.catalog_xmin, copy.catalog_xmin))
-            return;
         slot.two_phase_at = copy.two_phase_at;
         const bool needs_save = slot.restart_lsn != copy.restart_lsn || slot.catalog_xmin != copy.catalog_xmin ||
                                 slot.two_phase != copy.two_phase;
