@@ -12,7 +12,7 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::chrono::seconds slot_copy_timeout{60};
+constexpr std::chrono::seconds slot_copy_timeout{60}, idle_slot_copy_timeout{5};
 
 // Without those that only serve pg_ha, PostgreSQL or the initial copy of a table, and without invalidated ones.
 std::set<std::string> lasting_slots(Session &session, const std::string &condition) {
@@ -33,6 +33,7 @@ LostSlots lost_slots(Cluster &cluster, Session &primary, const std::vector<Addre
     const std::set<std::string> slots = lasting_slots(primary, "true");
     const auto never_copied =
         primary.version() < 170000 ? lasting_slots(primary, "slot_type = 'logical'") : std::set<std::string>{};
+    const auto active = slots.empty() ? slots : lasting_slots(primary, "active");
     std::set<std::string> lost;
     LostSlots result;
     for (const Address &successor : successors) {
@@ -45,6 +46,7 @@ LostSlots lost_slots(Cluster &cluster, Session &primary, const std::vector<Addre
             if (!copied.contains(slot)) {
                 lost.insert(slot);
                 result.is_under_way = result.is_under_way || !never_copied.contains(slot);
+                result.is_read = result.is_read || active.contains(slot);
             }
     }
     for (const std::string &slot : lost)
@@ -73,7 +75,8 @@ void require_slot_copies(Cluster &cluster, const std::string &hint) {
     LostSlots lost = slots_lost_in_failover(cluster);
     if (lost.is_under_way) {
         std::cout << "waiting for the standbys' copies of replication slots: " << lost.names << std::endl;
-        (void)poll_until(slot_copy_timeout, [&] { return !(lost = slots_lost_in_failover(cluster)).is_under_way; });
+        (void)poll_until(lost.is_read ? slot_copy_timeout : idle_slot_copy_timeout,
+                         [&] { return !(lost = slots_lost_in_failover(cluster)).is_under_way; });
     }
     if (!lost.names.empty())
         throw Failure("these replication slots would be lost with the switchover: " + lost.names, hint);

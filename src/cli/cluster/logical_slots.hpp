@@ -14,6 +14,7 @@ namespace pg_ha::cli {
 struct LostSlots {
     std::string names;         // separated by commas
     bool is_under_way = false; // a standby is still making a copy of one of them
+    bool is_read = false;      // a consumer may advance one of them to WAL that the standby has
 };
 
 // If one of these standbys takes over. All functions throw Failure.

@@ -158,7 +158,7 @@ void release_conflict_slot() {
 // PostgreSQL drops no slot that is in use.  From 16 on a subscriber that finds this server again can use it here.
 void end_user(pid_t user) {
     constexpr int tries = 100;
-    if (user == 0 || kill(user, SIGTERM) != 0)
+    if (!end_consumer(user))
         return;
     for (int i = 0; i < tries && kill(user, 0) == 0; i++)
         pg_usleep(10000);

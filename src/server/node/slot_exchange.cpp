@@ -79,7 +79,7 @@ void publish_heard_slots(const Status &status) {
         heard.head = {raw(member.member.id), slots.digest.value_or(0),
                       !slots.for_failover.empty() || (!slots.digest && !slots.at_risk.empty()),
                       self != status.members.end() && said.successor == self->member.id};
-        pg_atomic_write_u32(&shared->slot_exchange.needs_catalog_feedback, slots.digest ? 0 : 1);
+        pg_atomic_write_u32(&shared->slot_exchange.primary_is_of_1_6, slots.digest ? 0 : 1);
     }
     static HeardSlots before;
     if (heard == before)

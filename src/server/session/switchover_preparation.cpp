@@ -76,31 +76,32 @@ template <class IsDone> bool wait_in_preparation(const char *name, const char *w
 // A copy that has not been renewed since this record may be that of an earlier slot with the same name.
 XLogRecPtr switchover_record = InvalidXLogRecPtr;
 
+bool is_stale(const MemberRow &member) {
+    return member.synchronizes_slots && member.has_slot_digest && member.slots_copied_at < switchover_record;
+}
+
 // Passes each slot that a switchover can lose to `visit`, with the state of its copy on the member.
 template <class Visit> void for_each_copy(const MemberRow &member, Visit visit) {
     config::raise_on_failure([&] {
         const HeardSlots heard = heard_slots();
-        const bool is_stale =
-            member.synchronizes_slots && member.has_slot_digest && member.slots_copied_at < switchover_record;
         for (const UserSlot &slot : user_slots())
             if (slot.is_lasting())
-                visit(slot, is_stale && slot.is_logical() ? SlotCopy::under_way : copy_on(member, slot, heard));
+                visit(slot, is_stale(member) && slot.is_logical() ? SlotCopy::under_way : copy_on(member, slot, heard));
     });
 }
 
-// A member that still remembers a dropped slot would make the successor report it as lost.
+// Most copies take a moment. A member that still remembers a dropped slot would make the successor report it as lost.
 bool lists_are_current(const MemberRow &successor) {
     bool is_current = true;
+    for_each_copy(successor, [&is_current](const UserSlot &slot, SlotCopy copy) {
+        is_current = is_current && (copy == SlotCopy::finished || (slot.is_logical() && copy == SlotCopy::none));
+    });
     config::raise_on_failure([&] {
         std::vector<uint32> keys;
         const HeardSlots heard = heard_slots();
-        for (const UserSlot &slot : user_slots()) {
-            if (!slot.is_lasting())
-                continue;
-            keys.push_back(slot_key(slot.name()));
-            if (!slot.is_logical() && copy_on(successor, slot, heard) != SlotCopy::finished)
-                is_current = false;
-        }
+        for (const UserSlot &slot : user_slots())
+            if (slot.is_lasting())
+                keys.push_back(slot_key(slot.name()));
         const OwnSlots own = own_slots();
         for (const SlotNote &note : own.rows)
             if (note.kind == SlotKind::lost)
@@ -134,9 +135,10 @@ bool copy_slots_before_switchover(const char *successor) {
     bool has_slots = false;
     const auto has_copies = [&has_slots](const MemberRow &member) {
         bool is_under_way = false;
-        for_each_copy(member, [&](const UserSlot &, SlotCopy copy) {
+        for_each_copy(member, [&](const UserSlot &slot, SlotCopy copy) {
             has_slots = true;
-            is_under_way = is_under_way || copy == SlotCopy::under_way;
+            // A copy that lacks WAL is finished only if the consumer reads on.
+            is_under_way = is_under_way || (copy == SlotCopy::under_way && (slot.user != 0 || is_stale(member)));
         });
         return !is_under_way;
     };

@@ -5,9 +5,11 @@
 
 extern "C" {
 #include "port/pg_crc32c.h"
+#include "storage/procarray.h"
 }
 
 #include <algorithm>
+#include <csignal>
 
 namespace pg_ha {
 
@@ -90,6 +92,8 @@ SlotCopy copy_on(const MemberRow &standby, const UserSlot &slot, const HeardSlot
         return standby.synchronizes_slots ? SlotCopy::under_way : SlotCopy::none;
     return standby.has_slot_digest ? SlotCopy::none : SlotCopy::finished; // release 1.6 reports no physical copy
 }
+
+bool end_consumer(pid_t user) { return BackendPidGetProc(user) != nullptr && kill(user, SIGTERM) == 0; }
 
 void hurry_slot_pass() {
     pg_atomic_fetch_add_u32(&shared->slot_exchange.changes, 1);

@@ -56,6 +56,9 @@ bool has_note(const std::vector<SlotNote> &notes, uint64 member, SlotKind kind, 
 enum class SlotCopy { finished, under_way, none };
 SlotCopy copy_on(const MemberRow &standby, const UserSlot &slot, const HeardSlots &heard);
 
+// Terminates the user of a slot, unless that is recovery or the checkpointer, which invalidate slots. Raises nothing.
+bool end_consumer(pid_t user);
+
 void hurry_slot_pass();
 
 } // namespace pg_ha

@@ -62,8 +62,8 @@ struct SlotExchange {
     // The key of a lost slot. Writer: ha_forget_slot(), and the manager worker, which takes it.
     pg_atomic_uint32 forgotten;
 
-    // Writer: node worker. 1 beside a primary of release 1.6, which reads no catalog_xmin from heartbeats.
-    pg_atomic_uint32 needs_catalog_feedback;
+    // Writer: node worker. Such a primary reads no catalog_xmin from heartbeats, and remembers no lost slot.
+    pg_atomic_uint32 primary_is_of_1_6;
 
     // Writer: subscribers worker. The digest is that of SharedSlots, or 0 if it cannot read the primary's slots.
     // The problem keeps it from copying a slot.

@@ -15,6 +15,7 @@
 #include "shared/logical_slots.hpp"
 #include "shared/refusal.hpp"
 #include "shared/slots.hpp"
+#include "shared/wake_sources.hpp"
 #include "shared/wal_files.hpp"
 #include "slot_copies.hpp"
 
@@ -46,6 +47,7 @@ namespace {
 constexpr uint64 look_every_ns = UINT64CONST(1000000000); // for subscribers, and for WAL to be let go
 constexpr long nobody_reads_ms = 200, try_again_ms = 1000;
 constexpr long behind_ms_max = 20;
+constexpr int naps_for_worker_max = 250;
 
 bool is_set(const char *name) {
     const char *value = GetConfigOption(name, true, false);
@@ -111,8 +113,6 @@ long keep_slot() {
         pg_atomic_write_u32(&exchange.digest, digest_of_own_slots());
     }
     const bool is_read = subscribed || now < pg_atomic_read_u64(&exchange.consumer_began_ns) + look_every_ns;
-    if (is_read)
-        wake_at_wal_flush();
     const XLogRecPtr stop = pg_atomic_read_u64(&exchange.consumers_stop_at), confirmed = safe_position();
     const bool moved = move_to(stop == InvalidXLogRecPtr ? confirmed : std::min(confirmed, stop));
     if (moved)
@@ -121,6 +121,8 @@ long keep_slot() {
         looked_at = now;
         let_wal_go();
     }
+    if (is_read)
+        wake_at_wal_flush(); // after the broadcast above, which would cancel it
     if (!is_read || confirmed >= GetFlushRecPtr(nullptr)) {
         behind_ms = 0;
         return nobody_reads_ms;
@@ -167,8 +169,14 @@ void begin_to_decode() {
         return;
     (void)mark_logical_slots();
     pg_atomic_write_u64(&shared->slot_exchange.consumer_began_ns, boot_now_ns());
-    if (Latch *worker = shared->slot_exchange.worker_latch)
+    Latch *worker = shared->slot_exchange.worker_latch;
+    // Just after a promotion, PostgreSQL would warn the consumer that the slot is not in use.
+    for (int naps = 0; worker != nullptr && naps < naps_for_worker_max; naps++) {
         SetLatch(worker);
+        if (const ReplicationSlot *slot = SearchNamedReplicationSlot(confirmed_slot, true); slot != nullptr && user_of(slot) != 0)
+            return;
+        pg_usleep(2000);
+    }
 }
 
 bool changes_slots = false; // this transaction
@@ -215,6 +223,8 @@ void watch_logical_stream() {
     else if (function == F_PG_CREATE_LOGICAL_REPLICATION_SLOT || function == F_PG_CREATE_PHYSICAL_REPLICATION_SLOT ||
              function == F_PG_DROP_REPLICATION_SLOT)
         changes_slots = true;
+    else if (function == F_PG_GET_REPLICATION_SLOTS && strcmp(application_name, copier_application_name) == 0 && postmaster_stops())
+        proc_exit(0); // a smart stop would wait for this session
 }
 
 [[gnu::hot]] void announce_slot_changes() {
@@ -226,6 +236,8 @@ void watch_logical_stream() {
 bool failover_slots_possible() { return has_failover_slots && wal_level >= WAL_LEVEL_LOGICAL && max_replication_slots > 0; }
 
 void failover_slots_install() {
+    if (failover_slots_possible())
+        slot_copies_install();
     if (failover_slots_possible() && !is_set("synchronized_standby_slots")) // a server that is no member may have its own
         SetConfigOption("synchronized_standby_slots", confirmed_slot, PGC_POSTMASTER, PGC_S_OVERRIDE);
 }

@@ -342,7 +342,7 @@ void note_missing_wal() {
     }
     // A walsender without a slot would apply the catalog_xmin to all tables, so heartbeats carry it instead.
     char feedback[feedback_bytes] = {};
-    if (buffer[0] == 'h' && nbytes == feedback_bytes && pg_atomic_read_u32(&shared->slot_exchange.needs_catalog_feedback) == 0)
+    if (buffer[0] == 'h' && nbytes == feedback_bytes && pg_atomic_read_u32(&shared->slot_exchange.primary_is_of_1_6) == 0)
         buffer = static_cast<char *>(memcpy(feedback, buffer, feedback_catalog_offset));
     pg_atomic_write_u32(&shared->gate_sending, 1);
     pg_memory_barrier();

@@ -9,6 +9,9 @@
 // copies there. A new copy is ephemeral until a second read shows that the slot has not moved. Then the primary had
 // removed none of its catalog rows when the copy began to exist, and recovery invalidates it at any later removal.
 //
+// A copy moves the horizon of the catalogs back. Each process caches that horizon, and would prune by the later value
+// after a promotion, so an invalidation message makes all of them compute it again.
+//
 // Must never drop a copy of a slot that the primary has lost: it may be the last one.
 #include "slot_copies.hpp"
 
@@ -28,13 +31,18 @@ extern "C" {
 #include "common/file_perm.h"
 #include "pgstat.h"
 #include "storage/lock.h"
+#include "storage/procarray.h"
+#include "storage/sinval.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
 }
 
-#include <csignal>
 #include <optional>
 #include <set>
 #include <sys/stat.h>
+#include <system_error>
+#include <unistd.h>
 #include <utility>
 
 namespace pg_ha {
@@ -45,13 +53,20 @@ constexpr long round_ms = 200, successor_round_ms = 20;
 constexpr uint64 idle_round_ns = UINT64CONST(2000000000), problem_after_ns = UINT64CONST(5000000000);
 
 // A switchover's drain would hold a query of the view pg_replication_slots. An empty parameter selects all slots.
+// PostgreSQL lets a consumer confirm a position beyond the end of WAL.
 constexpr char slots_query[] =
-    "SELECT slot_name, plugin, datoid, two_phase, catalog_xmin, restart_lsn - '0/0', confirmed_flush_lsn - '0/0' "
-    "FROM pg_get_replication_slots() WHERE $1::text IN ('', slot_name::text) AND NOT temporary "
-    "AND invalidation_reason IS NULL AND confirmed_flush_lsn IS NOT NULL";
+    "SELECT slot_name, plugin, datoid, two_phase, catalog_xmin, restart_lsn - '0/0', "
+    "least(confirmed_flush_lsn, pg_current_wal_flush_lsn()) - '0/0' FROM pg_get_replication_slots() "
+    "WHERE $1::text IN ('', slot_name::text) AND NOT temporary AND invalidation_reason IS NULL "
+    "AND confirmed_flush_lsn IS NOT NULL";
 
 // The state file of a slot has this many bytes before its SlotData.
 constexpr std::size_t state_header_bytes = 16;
+
+constexpr char fetched_file[] = "pg_logical/pg_ha.fetched";
+
+// Any cache of a shared catalog reaches the processes of all databases, and this one rarely changes.
+constexpr auto horizon_cache = REPLORIGIDENT;
 
 // Recovery fails if it drops a database while one of its slots is acquired, so it has to wait.
 class DatabaseLock {
@@ -114,6 +129,9 @@ void begin_copy(const SlotData &from) {
     ReplicationSlotsComputeRequiredLSN();
     LWLockRelease(ReplicationSlotAllocationLock);
     ReplicationSlotsComputeRequiredXmin(false);
+    SharedInvalidationMessage message = {};
+    message.cc = {horizon_cache, InvalidOid, 0};
+    SendSharedInvalidMessages(&message, 1);
 }
 
 void drop_copy(const UserSlot &copy, const char *why) {
@@ -174,18 +192,20 @@ private:
         std::set<std::string> names;
         for (const SlotData &slot : slots)
             names.insert(NameStr(slot.name));
+        const auto is_forgotten = [&heard](const UserSlot &copy) {
+            return pg_atomic_read_u32(&shared->slot_exchange.primary_is_of_1_6) == 0 &&
+                   !has_note(heard.rows, heard.head.primary, SlotKind::remembered, slot_key(copy.name()));
+        };
         for (const UserSlot &copy : user_slots()) {
             if (!is_copy(copy.data))
                 continue;
             if (copy.user != 0) // a former primary's consumer was quicker than the manager worker
-                kill(copy.user, SIGTERM);
+                end_consumer(copy.user);
             else if (!is_usable(copy))
                 drop_copy(copy, "its WAL or its catalog rows are gone");
             else if (names.contains(copy.name()) && !makes_slot_copies())
                 drop_copy(copy, "this standby is delayed, or has priority 0");
-            else if (!names.contains(copy.name()) &&
-                     (seen_.contains(copy.name()) ||
-                      !has_note(heard.rows, heard.head.primary, SlotKind::remembered, slot_key(copy.name()))))
+            else if (!names.contains(copy.name()) && (seen_.contains(copy.name()) || is_forgotten(copy)))
                 drop_copy(copy, "the primary has given the slot up");
         }
         seen_ = std::move(names);
@@ -220,7 +240,8 @@ private:
             return "its consumer still needs WAL that this standby lacks";
         if (const Failure refusal = run_cpp([&slot] { guarded([&slot] { begin_copy(slot); }); }); refusal.failed)
             return refusal.text;
-        const QueryResult mappings = primary_.ask("SELECT $1::text || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
+        const QueryResult mappings =
+            primary_.ask("SELECT $1::text || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
         for (int row = 0; row < PQntuples(mappings.get()); row++)
             fetch(PQgetvalue(mappings.get(), row, 0));
         if (!complete(slot) || !has_wal_from(slot.restart_lsn))
@@ -262,6 +283,8 @@ private:
                 return false;
             memcpy(&slot.two_phase_at, state->data() + state_header_bytes + offsetof(SlotData, two_phase_at),
                    sizeof(slot.two_phase_at));
+            if (slot.two_phase_at == InvalidXLogRecPtr) // the primary has not saved it yet
+                return false;
         }
         const std::vector<SlotData> again = read_slots_of_primary(NameStr(slot.name));
         return again.size() == 1 && again[0].restart_lsn == slot.restart_lsn &&
@@ -270,8 +293,12 @@ private:
 
     void fetch(const std::string &path) {
         if (const auto bytes = os::exists(path) ? std::nullopt : read_file(path)) {
-            os::write_file(path, *bytes);
-            (void)chmod(path.c_str(), static_cast<mode_t>(pg_file_create_mode));
+            os::write_file(fetched_file, *bytes);
+            (void)chmod(fetched_file, static_cast<mode_t>(pg_file_create_mode));
+            if (link(fetched_file, path.c_str()) != 0 && errno != EEXIST) // recovery may have begun to write it
+                throw std::system_error(errno, std::generic_category(), path);
+            os::sync_directory(path.substr(0, path.rfind('/')));
+            os::remove_tree(fetched_file);
         }
     }
 
@@ -283,7 +310,7 @@ private:
         return std::string(PQgetvalue(file.get(), 0, 0), static_cast<std::size_t>(PQgetlength(file.get(), 0, 0)));
     }
 
-    PrimarySession primary_{"pg_ha_slots"};
+    PrimarySession primary_{copier_application_name};
     std::set<std::string> seen_; // in the last round
     bool has_moved_ = false;
 };
@@ -324,6 +351,11 @@ long copy_if_due() {
 }
 
 } // namespace
+
+void slot_copies_install() {
+    CacheRegisterSyscacheCallback(
+        horizon_cache, [](Datum, auto, uint32) { (void)GetOldestNonRemovableTransactionId(nullptr); }, 0);
+}
 
 bool makes_slot_copies() {
     return failover_slots_possible() && guc_failover_priority > 0 && recovery_min_apply_delay == 0;

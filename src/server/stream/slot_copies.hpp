@@ -5,6 +5,10 @@
 
 namespace pg_ha {
 
+inline constexpr char copier_application_name[] = "pg_ha_slots";
+
+void slot_copies_install(); // from _PG_init
+
 // False for a standby that is delayed, or that no election would promote.
 bool makes_slot_copies();
 
