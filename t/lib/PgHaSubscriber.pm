@@ -3,8 +3,8 @@
 # A PostgreSQL server without pg_ha that subscribes to the ledger's table through all failovers, as docs/replication-slots.md says.
 # It is outside the cluster, and no fault meets it.  For test/soak/chaos.pl.
 #
-# It has to get each row once, and none that a later primary lacks.  Its slot goes on with each new primary that had a finished
-# copy.  Where one had none, the slot has ended, and the table is copied anew, as an operator would.
+# It has to get each row once, and none that a later primary lacks.  If a failover loses its slot, the status must
+# name that slot.  The table is then copied again, as an operator would do.
 package PgHaSubscriber;
 
 use strict;
@@ -12,27 +12,32 @@ use warnings;
 use PgHaCluster;
 use Time::HiRes qw(time sleep);
 
-our $for_members = "wal_level = logical\nsync_replication_slots = on\n";
+our $for_members = "wal_level = logical\n";
 my $patience = 90;    # seconds
 
-# The node "subscriber", on the first of the cluster's more_ports.
-sub start_server {
-    my ($cluster) = @_;
-    my ($data, $port) = ("$cluster->{dir}/subscriber", $cluster->{more_ports}[0]);
+# A server without pg_ha, as a node outside the cluster.
+sub start_plain_server {
+    my ($cluster, $name, $port, $settings) = @_;
+    my $data = "$cluster->{dir}/$name";
     $cluster->must_run('cp', '-aT', $cluster->new_data_directory, $data);
-    # It looks for a new primary at once.
-    PgHaCluster::append("$data/postgresql.conf", "port = $port\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\nfsync = off\n"
-        . "wal_retrieve_retry_interval = '200ms'\nwal_receiver_timeout = '5s'\n");
-    $cluster->{nodes}{subscriber} = { name => 'subscriber', host => '127.0.0.1', port => $port, data => $data, log => "$data.log", family => [],
+    PgHaCluster::append("$data/postgresql.conf", "port = $port\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\nfsync = off\n$settings");
+    $cluster->{nodes}{$name} = { name => $name, host => '127.0.0.1', port => $port, data => $data, log => "$data.log", family => [],
         command => [ "$cluster->{bindir}/postgres", '-D', $data ] };
-    $cluster->start('subscriber');
+    $cluster->start($name);
+}
+
+# The node "subscriber", on the first of the cluster's more_ports.  It looks for a new primary at once.
+sub start_server {
+    my ($cluster, $settings) = @_;
+    start_plain_server($cluster, 'subscriber', $cluster->{more_ports}[0],
+        "wal_retrieve_retry_interval = '200ms'\nwal_receiver_timeout = '5s'\n" . ($settings // ''));
 }
 
 # conninfo: of all servers that may be the primary.
 sub new {
     my ($class, $cluster, $primary, $conninfo) = @_;
     my $self = bless { cluster => $cluster, conninfo => "$conninfo dbname=postgres target_session_attrs=read-write connect_timeout=3",
-        subscriptions => 0, seen => {} }, $class;
+        subscriptions => 0 }, $class;
     start_server($cluster);
     $cluster->sql('subscriber', 'CREATE TABLE ledger (id bigint, port int)');    # takes a row twice
     $cluster->sql($primary, 'CREATE PUBLICATION news FOR TABLE ledger');
@@ -42,7 +47,7 @@ sub new {
 
 sub subscribe {
     my ($self) = @_;
-    my $sql = "CREATE SUBSCRIPTION reader CONNECTION '$self->{conninfo}' PUBLICATION news WITH (failover = true)";
+    my $sql = "CREATE SUBSCRIPTION reader CONNECTION '$self->{conninfo}' PUBLICATION news";
     $self->{cluster}->until_true($patience, 'the subscriber has subscribed', sub { ($self->{cluster}->try_sql('subscriber', $sql))[0] == 0 });
     ++$self->{subscriptions};
 }
@@ -88,30 +93,24 @@ sub control {
 
 # ---- its slot --------------------------------------------------------------------------------------------------
 
-my $ready = qr/newly created replication slot "reader" is sync-ready/;
-my $gone = join '|', 'drops logical replication slot reader', 'dropped replication slot "reader"', 'invalidating obsolete replication slot "reader"',
-    'rewinding to timeline', 're-cloning';
-my $promoted = qr/selected new timeline ID/;
-
-# Was anybody promoted since the last look that had no finished copy by then?  Logs say so.  Others than the members have none at first.
-sub slot_may_be_gone {
-    my ($self, @names) = @_;
-    for my $name (@names) {
-        my $has_copy = defined $self->{seen}{$name};
-        for my $line (grep { /$ready|$gone|$promoted/ } split /\n/, $self->{cluster}->log_text($name, $self->{seen}{$name})) {
-            return 1 if $line =~ $promoted && !$has_copy;
-            $has_copy = $line =~ $ready if $line !~ $promoted;
-        }
+# Whether the primary's status names the slot as lost.  A member that has just returned may be the only one that knows.
+sub is_named_as_lost {
+    my ($self, $primary) = @_;
+    my $query = q{SELECT count(*) FROM ha_health WHERE "check" = 'slots_lost' AND problem ~ '\mreader\M'};
+    my $end = time + 10;
+    until (($self->{cluster}->try_sql($primary, $query))[1] eq '1') {
+        return 0 if time > $end;
+        sleep 0.2;
     }
-    return 0;
+    return 1;
 }
 
 # Everybody is home.  What is wrong, or nothing.
 sub verify {
-    my ($self, $primary, @names) = @_;
+    my ($self, $primary) = @_;
     my $there = $self->{cluster}->sql($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'reader' AND invalidation_reason IS NULL});
     if (!$there) {
-        return 'its slot is gone, and each new primary had a copy' unless $self->slot_may_be_gone(@names);
+        return 'its slot is gone, and the status does not say so' unless $self->is_named_as_lost($primary);
         my $wrong = $self->wrong_rows($primary, 0);
         return $wrong if $wrong =~ /twice|alone/;
         $self->subscribe_anew($primary);
@@ -119,7 +118,6 @@ sub verify {
     return $self->wrong_rows($primary, $patience) || $self->wait_copied($primary);
 }
 
-# PostgreSQL finishes a copy when the primary has told which transactions run, which it does every 15 s by itself.
 sub wait_copied {
     my ($self, $primary) = @_;
     my ($cluster, $end) = ($self->{cluster}, time + $patience);
@@ -127,10 +125,8 @@ sub wait_copied {
     my @without = grep { $_ ne $primary } $cluster->names;
     while (@without = grep { ($cluster->try_sql($_, $query))[1] ne '1' } @without) {
         return "@without: no copy of its slot after $patience s" if time > $end;
-        $cluster->try_sql($primary, 'SELECT pg_log_standby_snapshot()');
         sleep 0.5;
     }
-    $self->{seen} = { map { $_ => $cluster->log_size($_) } $cluster->names };
     return '';
 }
 
