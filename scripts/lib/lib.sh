@@ -170,7 +170,8 @@ take_node_postgres() {
 # unpack_from_debian RELEASE DIRECTORY ARGUMENT...: unpacks what this apt-get command downloads from another release of
 # Debian. It installs nothing, and the system's lists of packages stay as they are.
 unpack_from_debian() {
-    local here mirror release status=0
+    local here mirror release kind=deb status=0
+    [ "$3" != source ] || kind=deb-src
     here=$(mktemp -d)
     mirror=$(env -u APT_CONFIG apt-get indextargets --format "\$(REPO_URI)" 'Label: Debian' | sed -n 1p)
     local get=(timeout 300 apt-get -q -y -o Dir::Etc::sourcelist="$here/sources" -o Dir::Etc::sourceparts=/dev/null
@@ -178,11 +179,12 @@ unpack_from_debian() {
         -o Dir::State="$here" -o Dir::State::status=/dev/null -o Dir::Cache="$here/cache" -o Acquire::Check-Valid-Until=false)
     mkdir -p "$here/lists/partial" "$here/cache/archives/partial" "$2"
     for release in ${1/#experimental/experimental sid}; do # experimental only adds to sid
-        echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main"
+        echo "$kind [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main"
     done >"$here/sources"
     say 'Package: src:postgresql-*' 'Pin: release a=experimental' 'Pin-Priority: 500' >"$here/preferences" # all else is sid's
     (cd "$here" && chmod -R a+rwX . && "${get[@]}" update && "${get[@]}" "${@:3}" &&
-        find . -name '*.deb' -print0 | xargs -0 -I{} dpkg -x {} "$2") || status=1
+        find . -name '*.deb' -print0 | xargs -0 -I{} dpkg -x {} "$2" &&
+        find . -name '*.orig.tar.?z' -print0 | xargs -0 -I{} tar -xf {} -C "$2" --strip-components=1) || status=1
     rm -rf "$here"
     return $status
 }
@@ -218,6 +220,16 @@ take_program() {
             install -D "$prefix$2" "$prefix/path/$program" || return 1
     fi
     export PATH=$prefix/path:$PATH
+}
+
+# Compiles Debian's source of wal2json for the chosen PostgreSQL. Debian's binary needs a newer C library than that of
+# Debian 12, on which conda-forge's server runs.
+take_wal2json() {
+    local prefix=$dir/wal2json-$pg_version config=$pg_bindir/pg_config
+    [ -e "$prefix/wal2json.c" ] || unpack_from_debian sid "$prefix" source --download-only wal2json || return 1
+    cc -w -O1 -fPIC -shared -I"$("$config" --includedir-server)" -I"$("$config" --includedir)" \
+        -o "$prefix/wal2json.so" "$prefix/wal2json.c" && chmod -R a+rX "$prefix" || return 1
+    export PG_HA_WAL2JSON=$prefix
 }
 
 take_pgbackrest() { take_program "$1" /usr/bin/pgbackrest && pgbackrest version; }

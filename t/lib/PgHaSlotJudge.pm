@@ -1,226 +1,339 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Real consumers of failover slots through faults: a subscription and pg_recvlogical, each directly and through a
-# router, with their default timings. Transactions of a second overlap all the time. These are findings:
-#   - A planned fault fails, or loses a slot.
-#   - Another fault loses a slot that the status had not named just before.
-#   - A consumer lacks a row, or has one that the primary lacks. A subscription must not have one twice.
+# Compares a cluster with one plain server. Both get the same workload, the same consumers with default options, and
+# the same operations on their slots. Only the cluster has faults. These are findings:
+#   - A consumer gets other changes than from the plain server. Only pg_recvlogical may get some again, and only after
+#     a crash or a stop of the primary.
+#   - A planned fault loses a slot, or fails. It may be refused for a slot that the status has named, if the slot's
+#     consumer is paused and a re-cloned standby therefore lacks its WAL.
+#   - The status does not name a slot that a crash has lost, or names one that is not lost.
+#   - A dropped slot returns.
+#   - A standby gets no copy of a slot, or a fault of that standby invalidates the copy.
+#   - VACUUM leaves other rows in an ordinary table.
+# A finding never ends the run: the judge creates a lost slot again, and continues.
 package PgHaSlotJudge;
 
 use strict;
 use warnings;
-use JSON::PP qw(decode_json);
 use List::Util qw(any);
-use PgHaCluster;
-use PgHaCtl;
-use PgHaLedger;
-use PgHaManual;
-use PgHaRouter;
-use PgHaSubscriber;
-use PgHaTimeouts qw(scaled);
-use Text::ParseWords qw(shellwords);
+use PgHaSlotConsumer;
+use PgHaSlotRisk;
+use PgHaSlotSite qw(comes_true);
+use PgHaSlotWorkload;
 use Time::HiRes qw(sleep time);
 
 # Each fault is a method.
-our @faults = qw(switchover sql_switchover drill rolling_restart reclone kill_primary);
-my @subscriptions = qw(subscription_direct subscription_routed);
-our @slots = (qw(feed_direct feed_routed), @subscriptions);
+our @faults = qw(switchover sql_switchover drill rolling_restart reclone restart_standby kill_standby restart_primary
+    kill_primary);
+my %keeps_primary = map { ($_ => 1) } qw(reclone restart_standby kill_standby);
 
-# The cluster gets its settings as in the manual, and the third member joins afterwards.
+# Takes the options of PgHaSlotSite. All further choices come from rand().
 sub new {
     my ($class, %given) = @_;
-    my $cluster = PgHaCluster->new(more_ports => 1, limit => $given{limit});
-    my $self = bless { cluster => $cluster, ctl => PgHaCtl->new($cluster), at_risk_seconds => [] }, $class;
-    my ($set, $restart) = map { $_->{text} }
-        PgHaManual::commands_of('docs/replication-slots.md', 'Logical slots on PostgreSQL 17 and later');
-    $cluster->start_all(sub {
-        $self->order(shellwords($set =~ s/^pg_hactl//r));
-        $cluster->poll('london', 'SHOW sync_replication_slots', 'on', 'the change is applied');
-    });
-    $self->order(shellwords($restart =~ s/^pg_hactl//r));
-    $self->{router} = PgHaRouter->new($cluster);
-    $cluster->sql($self->primary, 'CREATE PUBLICATION news FOR TABLE ledger');
-    PgHaSubscriber::start_server($cluster);
-    for my $name (@subscriptions) {
-        $cluster->sql('subscriber', "CREATE DATABASE $name");
-        $self->on_subscriber($name, 'CREATE TABLE ledger (id bigint, port int)');    # takes a row twice
-    }
-    $self->start_consumer($_) for @slots;
-    $self->{ledger} = PgHaLedger->new($cluster, sessions => 1, pipelined => 0, pause_us => 50_000);
-    $self->{ledger}->start;
-    $cluster->start_program('long', 'sh', '-c', 'sleep $1; while :; do "$0" -X "$2" -c "$3" || sleep 1; done',
-        "$cluster->{bindir}/psql", $_, $self->conninfo('routed'), 'SELECT txid_current(), pg_sleep(1)') for 0, 0.5;
+    my $site = PgHaSlotSite->new(%given);
+    $site->start_other_servers;
+    $site->rows($site->server_of($_), 'app', 'CREATE TABLE churn (id int) WITH (autovacuum_enabled = off)')
+        for @PgHaSlotSite::sides;
+    my $self = bless { site => $site, cluster => $site->cluster, workload => PgHaSlotWorkload->new($site),
+        counts => {}, findings => [], operations => [], behind_clone => {} }, $class;
+    $self->{consumers} = [ map { PgHaSlotConsumer->new(site => $site, %$_) }
+        { slot => 'subscription' }, { slot => 'routed_subscription', is_routed => 1 },
+        { slot => 'test_decoding', plugin => 'test_decoding' },
+        { slot => 'routed_feed', plugin => 'test_decoding', is_routed => 1 },
+        PgHaSlotSite::has_wal2json() ? { slot => 'wal2json', plugin => 'wal2json' } : () ];
+    $self->operate($_, 'create') for $self->consumers;
+    $self->{risk} = PgHaSlotRisk->new($site);
     return $self;
 }
 
-sub cluster { return $_[0]{cluster}; }
-sub ctl { return $_[0]{ctl}; }
-sub standbys { my ($self, $primary) = @_; return grep { $_ ne $primary } $self->{cluster}->names; }
+sub site { return $_[0]{site}; }
+sub count { return $_[0]{counts}{ $_[1] } // 0; }
+sub seconds_at_risk { return $_[0]{risk}->seconds; }
+sub consumers { return @{ $_[0]{consumers} }; }
+sub consumer { my ($self, $slot) = @_; return (grep { $_->slot eq $slot } $self->consumers)[0]; }
+sub slots { return map { $_->slot } grep { !$_->is('absent') } $_[0]->consumers; }
 
-sub primary {
-    my ($self) = @_;
-    my $primary = $self->{cluster}->wait_whole(180);
-    $self->{cluster}->poll($primary, 'SELECT count(*) FROM ha_members WHERE streaming AND in_sync_set AND NOT is_self'
-        . ' AND timeline = (SELECT timeline FROM ha_members WHERE is_self)', 2, 'both standbys stream', 180);
-    return $primary;
-}
+# Each returns what has been added since its last call.
+sub take_findings { return splice @{ $_[0]{findings} }; }
+sub take_operations { return splice @{ $_[0]{operations} }; }
 
-# Returns a finding, or nothing.
-sub try_order {
-    my ($self, @arguments) = @_;
-    my ($status, $out, $error) = $self->{ctl}->run(@arguments, '-d', $self->{ctl}->conninfo);
-    return $status == 0 ? () : "pg_hactl @arguments has failed:\n$out$error";
-}
-sub order { my ($self, @arguments) = @_; return map { $self->{cluster}->give_up($_) } $self->try_order(@arguments); }
-
-# ---- the consumers ----
-
-sub conninfo {
-    my ($self, $slot) = @_;
-    return $slot =~ /routed/ ? $self->{router}->conninfo
-        : $self->{ctl}->conninfo . ' dbname=postgres target_session_attrs=read-write connect_timeout=3';
-}
-
-sub on_subscriber {
-    my ($self, $database, @statements) = @_;
-    my $cluster = $self->{cluster};
-    return $cluster->must_run("$cluster->{bindir}/psql", qw(-XAtq -v ON_ERROR_STOP=1 -h 127.0.0.1 -U postgres -p),
-        $cluster->node('subscriber')->{port}, '-d', $database, map { ('-c', $_) } @statements);
-}
-
-sub feed_file { return $_[0]{cluster}->dir . "/$_[1].out"; }
-sub ids_on { return split /\n/, $_[0]{cluster}->sql($_[1], 'SELECT id FROM ledger', 60); }
-
-# Also after the loss of its slot. A feed then counts the rows from before its new slot as a snapshot.
-sub start_consumer {
-    my ($self, $slot) = @_;
-    my ($cluster, $conninfo) = ($self->{cluster}, $self->conninfo($slot));
-    if ($slot =~ /^subscription/) {
-        my @reset = ("ALTER SUBSCRIPTION $slot DISABLE", "ALTER SUBSCRIPTION $slot SET (slot_name = NONE)",
-            "DROP SUBSCRIPTION $slot", 'TRUNCATE ledger');
-        return $self->on_subscriber($slot, $self->{started}{$slot}++ ? @reset : (),
-            "CREATE SUBSCRIPTION $slot CONNECTION '$conninfo' PUBLICATION news WITH (failover = true)");
-    }
-    my $primary = $self->primary;
-    kill 'KILL', $self->{started}{$slot} // ();
-    $cluster->sql($primary, "SELECT pg_create_logical_replication_slot('$slot', 'test_decoding', failover => true)");
-    $self->{snapshot}{$slot} = [ $self->ids_on($primary) ];
-    $self->{started}{$slot} = $cluster->start_program($slot, "$cluster->{bindir}/pg_recvlogical", '-d', $conninfo,
-        '--slot', $slot, '--start', '-f', $self->feed_file($slot));
+sub find {
+    my ($self, @findings) = @_;
+    push @{ $self->{findings} }, @findings;
     return;
 }
 
-sub received {
-    my ($self, $slot) = @_;
-    return split /\n/, $self->on_subscriber($slot, 'SELECT id FROM ledger') if $slot =~ /^subscription/;
-    my @changes = PgHaCluster::read_file($self->feed_file($slot)) =~ /ledger: INSERT: id\[bigint\]:(\d+) /g;
-    return (@{ $self->{snapshot}{$slot} }, @changes);
+sub without {
+    my ($all, @unwanted) = @_;
+    my %is_unwanted = map { ($_ => 1) } @unwanted;
+    return grep { !$is_unwanted{$_} } @$all;
 }
 
-# Clients may continue to write. Returns the findings.
-sub compare_rows {
-    my ($self, $seconds) = @_;
-    my $primary = $self->primary;
-    my ($end, @written, @findings) = (time + scaled($seconds), $self->ids_on($primary));
-    for my $slot (@slots) {
-        my (%count, %wrong);
-        while (1) {
-            %count = ();
-            $count{$_}++ for $self->received($slot);
-            $wrong{missing} = grep { !$count{$_} } @written;
-            last if !$wrong{missing} || time > $end;
-            sleep 1;
-        }
-        my %is_there = map { ($_ => 1) } $self->ids_on($primary);
-        $wrong{foreign} = grep { !$is_there{$_} } keys %count;
-        $wrong{doubled} = grep { $_ > 1 && $slot =~ /^subscription/ } values %count;
-        push @findings, map {"$slot: $wrong{$_} rows are $_"} grep { $wrong{$_} } sort keys %wrong;
+# ---- operations on slots ----
+
+# The slots that a re-cloned standby cannot copy until their consumers read on.
+sub uncopyable_slots {
+    my ($self) = @_;
+    return grep { %{ $self->{behind_clone}{$_} // {} } && $self->consumer($_)->is('paused') } $self->slots;
+}
+
+# The operation is create, drop, pause or resume. A pg_recvlogical confirms each second, or at its default interval.
+sub operate {
+    my ($self, $consumer, $operation) = @_;
+    $consumer->$operation(rand() < 0.75 ? 1 : 10);
+    if ($operation eq 'create') {
+        $self->{created_at}{ $consumer->slot } = time;
+        delete $self->{behind_clone}{ $consumer->slot };
     }
-    return @findings;
+    push @{ $self->{operations} }, "$operation " . $consumer->slot;
+    return;
 }
 
-# ---- the slots ----
+sub operate_at_random {
+    my ($self) = @_;
+    my %choices = (
+        absent => [ ['create'], [] ],
+        paused => [ ['resume'], ['resume'], ['drop'], [], [] ],
+        running => [ ['pause'], ['pause'], ['drop'], [qw(drop create)], ([]) x 14 ],
+    );
+    for my $consumer ($self->consumers) {
+        my ($choices) = @choices{ grep { $consumer->is($_) } keys %choices };
+        $self->operate($consumer, $_) for @{ $choices->[ rand @$choices ] };
+    }
+    return;
+}
 
-# As a standby's status names them.
-sub at_risk {
-    my ($self, $primary) = @_;
-    my (undef, $json) = $self->{ctl}->run(qw(status --json -d), $self->{ctl}->conninfo($self->standbys($primary)));
-    my ($member) = grep { $_->{is_primary} } @{ decode_json($json)->{members} };
-    return if !any { $_ eq 'slots_at_risk' } @{ $member->{reason_codes} };
-    return grep { $member->{reason} =~ /\b$_\b/ } @slots;
+# ---- the rules ----
+
+sub check_lost_slots {
+    my ($self, $is_crash) = @_;
+    my $site = $self->{site};
+    my @lost = without([ $self->slots ], $site->valid_slots($site->primary)) or return;
+    my @unnamed;
+    comes_true(5, sub { !(@unnamed = without(\@lost, $site->named('slots_lost'))) });
+    $self->find("the status does not name the lost slots @unnamed") if @unnamed;
+    if ($is_crash) {
+        $self->{counts}{'lost in a crash'} += @lost;
+        $self->{counts}{'crashes with a loss'}++;
+        return @lost;
+    }
+    my @uncopyable = $self->uncopyable_slots;
+    $self->find("a planned fault has lost the slots @lost" . (@uncopyable ? " (behind a re-clone: @uncopyable)" : ''));
+    return @lost;
+}
+
+sub drop_on_primary {
+    my ($self, $slot) = @_;
+    return comes_true(30, sub {
+        my ($status) = $self->{cluster}->try_sql($self->{site}->primary,
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '$slot'");
+        return $status == 0;
+    });
+}
+
+sub check_dropped_slots {
+    my ($self) = @_;
+    my $site = $self->{site};
+    for my $slot (without([ $site->logical_slots($site->primary, 'true') ], $self->slots)) {
+        $self->find("the dropped slot $slot has returned");
+        $self->drop_on_primary($slot);
+    }
+    my @named;
+    return if comes_true(5, sub { !(@named = $site->named('slots_lost')) });
+    $self->find("the status names slots as lost that exist or were dropped: @named");
+    $self->{cluster}->try_sql($site->primary, "SELECT ha_forget_slot('$_')") for @named;
+    return;
+}
+
+# Stops the workload, and compares both sides. `is_crash` says whether the last fault may lose a slot.
+sub compare {
+    my ($self, $is_crash) = @_;
+    my ($site, $workload) = @$self{qw(site workload)};
+    $workload->stop;
+    my %is_lost = map { ($_ => 1) } $self->check_lost_slots($is_crash);
+    for my $consumer ($self->consumers) {
+        my $slot = $consumer->slot;
+        $self->find($consumer->compare(marker => $workload->marker, is_lost => $is_lost{$slot},
+            counts => $self->{counts})) if $consumer->is('running');
+        next if !$is_lost{$slot};
+        $consumer->abandon;
+        $self->drop_on_primary($slot);    # if it is invalidated
+        $self->operate($consumer, 'create');
+    }
+    my ($here, $there) = map { $site->rows($site->server_of($_), 'app', 'SELECT count(*), sum(id) FROM transactions') }
+        @PgHaSlotSite::sides;
+    $self->find("the cluster has the transactions $here, and the plain server $there") if $here ne $there;
+    return $self->check_dropped_slots;
+}
+
+sub dead_rows_after_vacuum {
+    my ($self, $side) = @_;
+    return ($self->{site}->rows($self->{site}->server_of($side), 'app', 'VACUUM churn',
+        q{SELECT pg_stat_get_dead_tuples('churn'::regclass)}))[0];
+}
+
+# The workload must be stopped. Any snapshot delays the removal briefly, and a standby's feedback for up to 10 s.
+sub compare_vacuum {
+    my ($self, $seconds) = @_;
+    my ($site, $first, $count) = ($self->{site}, 100 * $self->{counts}{vacuums}++, 10 + int rand 40);
+    my $insert = "INSERT INTO churn SELECT generate_series($first + 1, $first + $count)";
+    $site->rows($site->server_of($_), 'app', $insert, 'DELETE FROM churn', 'SELECT pg_stat_force_next_flush()')
+        for @PgHaSlotSite::sides;
+    my ($here, $there);
+    comes_true($seconds // 12, sub {
+        ($here, $there) = map { $self->dead_rows_after_vacuum($_) } @PgHaSlotSite::sides;
+        return $here == 0 && $there == 0;
+    });
+    $self->find("VACUUM leaves $here dead rows, and on the plain server $there") if $here != $there;
+    $self->start_workload;    # a consumer may be paused only when it has these changes too
+    return $self->compare(0);
+}
+
+# Returns a text for each standby that lacks a copy, or has one of a dropped slot.
+sub wrong_copies {
+    my ($self) = @_;
+    my ($site, @wrong) = ($self->{site});
+    for my $standby ($site->standbys) {
+        my @copies = $site->copies($standby);
+        delete $self->{behind_clone}{$_}{$standby} for @copies;
+        my @lacking = without([ $self->slots ], @copies, $self->uncopyable_slots);
+        my @dropped = without(\@copies, $self->slots);
+        push @wrong, @lacking ? "$standby has no copy of @lacking" : (), @dropped ? "$standby still has @dropped" : ();
+    }
+    return @wrong;
 }
 
 sub wait_copied {
-    my ($self, $primary) = @_;
-    my $copies = q{SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary AND slot_name !~ '^pg_'};
-    $self->{cluster}->poll($_, "$copies AND invalidation_reason IS NULL", scalar @slots, "$_ has all copies", 120)
-        for $self->standbys($primary);
-    return $self->{cluster}->until_true(30, 'the status names no slot', sub { !$self->at_risk($primary) });
+    my ($self) = @_;
+    my @wrong;
+    comes_true(30, sub { !(@wrong = $self->wrong_copies) });
+    return $self->find(map {"after 30 s, $_"} @wrong);
 }
 
-sub lost_on {
-    my ($self, $primary) = @_;
-    my $names = $self->{cluster}->sql($primary,
-        'SELECT slot_name FROM pg_replication_slots WHERE invalidation_reason IS NULL');
-    return grep { $names !~ /^$_$/m } @slots;
+# Once the standby has replayed what it has missed, it must have the copies that it had. A copy that is invalidated and
+# made again at once shows only in PostgreSQL's log.
+sub check_copies_kept {
+    my ($self, $standby, $log_size, @copies) = @_;
+    my ($site, $cluster) = @$self{qw(site cluster)};
+    my $end = $cluster->sql($site->wait_whole, 'SELECT pg_current_wal_flush_lsn()');
+    $cluster->until_true(60, "$standby has replayed its WAL", sub {
+        ($cluster->try_sql($standby, "SELECT coalesce(pg_last_wal_replay_lsn() >= '$end', true)"))[1] eq 't';
+    });
+    my @logged = $cluster->log_text($standby, $log_size) =~ /invalidating obsolete replication slot "(\w+)"/g;
+    my @invalid = without(\@copies, without([ $site->valid_slots($standby) ], @logged));
+    return !@invalid || $self->find("the restart of $standby has invalidated or dropped its copies of @invalid");
 }
 
-# ---- the faults: each takes the primary and a standby, and returns its findings ----
+# ---- the faults: each takes a standby ----
 
-sub switchover { return $_[0]->try_order('switchover', '--to', $_[2]); }
-sub drill { return $_[0]->try_order('drill'); }
+sub judge_command {
+    my ($self, $what, $command) = @_;
+    my @uncopyable = $self->uncopyable_slots;
+    my @excuses = without(\@uncopyable, without(\@uncopyable, $self->{site}->named('slots_at_risk')));
+    my ($status, $out, $error) = $command->();
+    return if $status == 0;
+    return $self->{counts}{'excused refusals'}++ if any { $error =~ /replication slots.*\b$_\b/ } @excuses;
+    return $self->find("$what has failed: " . $error =~ tr/\n/ /r);
+}
+
+sub order {
+    my ($self, @arguments) = @_;
+    my $ctl = $self->{site}->ctl;
+    return $self->judge_command("pg_hactl @arguments", sub { $ctl->run(@arguments, '-d', $ctl->conninfo) });
+}
+
+sub switchover { return $_[0]->order('switchover', '--to', $_[1]); }
+sub drill { return $_[0]->order('drill'); }
 
 sub rolling_restart {
     my ($self) = @_;
-    $self->order(qw(config set), 'max_files_per_process=' . (1000 + ++$self->{restarts}));
-    return $self->try_order(qw(restart --rolling));
-}
-
-sub sql_switchover {
-    my ($self, $primary, $standby) = @_;
-    my ($status, undef, $error) = $self->{cluster}->try_sql($primary, "SELECT ha_switchover('$standby')", 180);
-    return $status == 0 ? () : "ha_switchover() has failed: $error";
-}
-
-sub reclone {
-    my ($self, undef, $standby) = @_;
-    my ($status, $out, $error) = $self->{ctl}->run(qw(reinit --yes -D), $self->{cluster}->data($standby));
-    $self->{cluster}->adopt($standby);
-    return $status == 0 ? () : "pg_hactl reinit has failed:\n$out$error";
-}
-
-sub kill_primary {
-    my ($self, $primary) = @_;
-    $self->{cluster}->kill_everything($primary);
-    $self->{cluster}->wait_primary($self->standbys($primary));
-    $self->{cluster}->start($primary);
+    $self->order(qw(restart --rolling --all));
+    $self->{cluster}->adopt($_) for $self->{cluster}->names;
     return;
 }
 
-# Takes the `fault`, the index of its `standby`, and `settles` to wait for all copies and rows afterwards. Otherwise the
-# next fault meets unfinished copies. Returns the findings.
-sub inject {
-    my ($self, %given) = @_;
-    my ($fault, $old) = ($given{fault}, $self->primary);
-    my %was_named = map { ($_ => 1) } $fault eq 'kill_primary' ? $self->at_risk($old) : ();
-    my @findings = $self->$fault($old, ($self->standbys($old))[ $given{standby} ]);
-    my $new = $self->primary;
-    for my $slot ($self->lost_on($new)) {
-        $was_named{$slot} ? $self->{named_losses}++ : push @findings, "$fault has lost the slot $slot";
-        $self->{cluster}->try_sql($new, "SELECT pg_drop_replication_slot('$slot')");    # if it is invalidated
-        $self->start_consumer($slot);
-    }
-    return @findings if !$given{settles};
-    $self->wait_copied($new);
-    push @{ $self->{at_risk_seconds} }, $self->{cluster}->sql($new,
-        'SELECT extract(epoch FROM now() - max(at)) FROM ha_failovers') if $new ne $old;
-    return @findings, $self->compare_rows(90);
+sub sql_switchover {
+    my ($self, $standby) = @_;
+    return $self->judge_command('ha_switchover()',
+        sub { $self->{cluster}->try_sql($self->{site}->primary, "SELECT ha_switchover('$standby')", 180) });
 }
 
+sub reclone {
+    my ($self, $standby) = @_;
+    my ($site, $cluster) = @$self{qw(site cluster)};
+    $self->{behind_clone}{$_}{$standby} = 1 for $self->slots;
+    $self->judge_command('pg_hactl reinit', sub { $site->ctl->run(qw(reinit --yes -D), $cluster->data($standby)) });
+    return $cluster->adopt($standby);
+}
+
+# While the standby is away, the workload and the operations on slots continue. Just after the creation of a slot, the
+# standby's copy may still be that of a dropped slot with the same name.
+sub restart_standby {
+    my ($self, $standby, $is_killed) = @_;
+    my ($site, $cluster) = @$self{qw(site cluster)};
+    my ($stopped_at, $log_size, @copies) = (time, $cluster->log_size($standby), $site->copies($standby));
+    $is_killed ? $cluster->kill_everything($standby) : $cluster->stop($standby);
+    $self->start_workload;
+    $self->compare(0);
+    $self->operate_at_random;
+    $self->start_workload;
+    sleep 2 + rand 2;    # the length of the outage
+    $cluster->start($standby);
+    my %is_same_slot = map { ($_ => $self->{created_at}{$_} < $stopped_at - 1) } $self->slots;
+    return $self->check_copies_kept($standby, $log_size, grep { $is_same_slot{$_} } @copies);
+}
+sub kill_standby { return $_[0]->restart_standby($_[1], 1); }
+
+sub restart_primary {
+    my ($self) = @_;
+    $_->allow_repetitions('clean stop') for $self->consumers;
+    $self->{cluster}->stop($self->{site}->primary);
+    return $self->{cluster}->start($self->{site}->primary);
+}
+
+sub kill_primary {
+    my ($self) = @_;
+    my ($site, $cluster) = @$self{qw(site cluster)};
+    $_->allow_repetitions('crash') for $self->consumers;
+    $cluster->kill_everything($site->primary);
+    $cluster->wait_primary($site->standbys);
+    return $cluster->start($site->primary);
+}
+
+# ---- a round ----
+
+sub start_workload {
+    my ($self) = @_;
+    $self->{workload}->start(int rand 1e9) if !$self->{workload}->is_running;
+    return;
+}
+
+# Takes the `fault`, the index of its `standby`, and the `seconds` before it. With `is_idle`, the workload starts only
+# after the fault. With `settles`, the round ends when all copies exist; otherwise the next fault may meet unfinished
+# ones.
+sub inject {
+    my ($self, %given) = @_;
+    my ($site, $fault) = ($self->{site}, $given{fault});
+    my $old = $site->wait_whole;
+    $self->wrong_copies;    # notes which re-cloned standbys have their copies by now
+    $self->{risk}->ignore($self->uncopyable_slots);
+    $self->start_workload if !$given{is_idle};
+    sleep $given{seconds} // 0;
+    $self->$fault(($site->standbys)[ $given{standby} // 0 ]);
+    my $is_unplanned = $site->wait_whole ne $old && $keeps_primary{$fault};
+    $self->find('the primary has changed in the fault of a standby') if $is_unplanned;
+    $self->start_workload;
+    $self->wait_copied if $given{settles} && !without([ $self->slots ], $site->valid_slots($site->primary));
+    return $self->compare($fault eq 'kill_primary');
+}
+
+# Each consumer reads to the end.
 sub finish {
     my ($self) = @_;
-    $self->{ledger}->verify($self->primary);
-    return $self->compare_rows(90);
+    $self->operate($_, 'resume') for grep { $_->is('paused') } $self->consumers;
+    $self->start_workload;
+    $self->wait_copied;
+    return $self->compare(0);
 }
 
 1;

@@ -1,47 +1,77 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Real consumers keep their failover slots through a drill, and a standby that lacks a copy is reported and not
-# elected. "scripts/soak slots" is the long run.
+# With default settings, real consumers get from a cluster what they get from one plain server. The rules are those of
+# PgHaSlotJudge.pm, and "scripts/soak slots" is the long run.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaSlotJudge;
+use PgHaWire;
 use Test::More;
 
-plan skip_all => 'PostgreSQL copies logical slots from version 17 on' if PgHaCluster::major() < 17;
-my $judge = PgHaSlotJudge->new(limit => 900);
-my ($cluster, $ctl) = ($judge->cluster, $judge->ctl);
-is($cluster->sql($_, 'SHOW sync_replication_slots'), 'on', "$_ has the cluster's setting") for $cluster->names;
-is(join("\n", $judge->inject(fault => 'drill', standby => 0, settles => 1)), '', 'a drill waits for the copies');
+plan skip_all => 'logical slots survive a failover from PostgreSQL 17 on' if PgHaCluster::major() < 17;
+srand 1;
+my $judge = PgHaSlotJudge->new(limit => 600);
+my $site = $judge->site;
+my ($subscription, $feed, $routed_feed) = map { $judge->consumer($_) } qw(subscription test_decoding routed_feed);
+sub findings { return join "\n", map {s/, first: .*//r} $judge->take_findings; }
 
-my $primary = $judge->primary;
-my $first = $cluster->sql($primary, 'SELECT successor FROM ha_switchover_check()');
-my ($other) = grep { $_ ne $first } $judge->standbys($primary);
-my @status = ('status', '-d', $ctl->conninfo($other));
-$cluster->sql($first, $_) for 'ALTER SYSTEM SET sync_replication_slots = off', 'SELECT pg_reload_conf()';
-$ctl->comes_to_say(1, qr/$first differs from $primary in sync_replication_slots/, 'the setting is compared', @status);
-$cluster->sql($first, $_) for q{ALTER SYSTEM SET pg_ha.ignored_checks = 'config_differs'}, 'SELECT pg_reload_conf()';
-$ctl->comes_to_say(0, qr/\Ahealthy(?!.*may lose)/s, 'control: with all copies, no slot is named', @status);
+$judge->operate($feed, 'pause');
+$judge->operate($routed_feed, 'drop');
+$judge->inject(fault => 'switchover', seconds => 0.5, settles => 1);
+is(findings(), '', 'a switchover keeps the slots, also a paused one, and repeats no change');
+$judge->compare_vacuum;
+is(findings(), '', 'a paused consumer keeps no dead row of an ordinary table');
+$judge->operate($routed_feed, 'create');
+$judge->inject(fault => 'restart_standby', settles => 1);
+is(findings(), '', "a standby's restart invalidates no copy");
+$judge->inject(fault => 'restart_primary', seconds => 0.5, settles => 1);
+is(findings(), '', 'a clean restart of the primary keeps the slots');
+$judge->inject(fault => 'kill_primary', seconds => 0.5);
+$judge->finish;
+is(findings(), '', 'after a crash, each consumer has the changes of the plain server');
+is($judge->count('lost in a crash'), 0, '... and no slot is lost');
+cmp_ok($judge->count('compared'), '>', 20, '... of which there are some');
 
-$cluster->sql($primary, q{SELECT pg_create_logical_replication_slot('late', 'test_decoding', failover => true)});
-$cluster->start_program('late', "$cluster->{bindir}/pg_recvlogical", '-d', $judge->conninfo('direct'),
-    qw(--slot late --start --fsync-interval 1 --status-interval 1 -f /dev/null));
-$cluster->poll($primary, q{SELECT reason FROM ha_slots WHERE slot_name = 'late'}, qr/not survive a failover to $first$/,
-    'the primary reports which standby lacks a slot', 120);
-$ctl->comes_to_say(1, qr/$first has no finished copy of 1 .*lacks_slots.*may lose these [^:]*: late$/sm,
-    'the status of a standby names the defect and the slot', @status);
-my (undef, undef, $error) = $cluster->try_sql($primary,
-    "SET pg_ha.refuse_slot_loss = on; SELECT ha_switchover('$first')");
-like($error, qr/HA013.*slots: late$/m, 'a switchover to that standby loses only this slot');
-$cluster->poll($first, "SELECT reasons FROM ha_fitness WHERE name = '$other'", '{}', 'the other has no defect');
-is(join("\n", $judge->inject(fault => 'kill_primary', standby => 0)), '', 'a failover loses no slot');
-is($judge->primary, $other, 'the standby with all copies is elected');
-is($cluster->sql($other, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'late'}), 1, '... and has it');
-is(join("\n", $judge->finish), '', "each consumer has the primary's rows");
+# ---- the controls ----
 
-$judge->on_subscriber('subscription_direct', 'INSERT INTO ledger SELECT max(id) FROM ledger',
-    'UPDATE ledger SET id = -1 WHERE id = (SELECT min(id) FROM ledger)');
-is(join(', ', map {s/.*: //r} $judge->compare_rows(0)), '1 rows are doubled, 1 rows are foreign, 1 rows are missing',
-    'control: the judge finds wrong rows');
+$judge->operate($_, 'create') for grep { $_->is('absent') } $judge->consumers;
+my $subscriber = $subscription->on('cluster');
+$site->rows($site->server_of($_), 'app', q{INSERT INTO items VALUES (1, 9, 'lost'), (2, 9, 'twice')})
+    for @PgHaSlotSite::sides;
+$site->cluster->until_true(60, 'the rows arrive', sub { $subscriber->on_subscriber('TABLE journal') });
+$subscriber->on_subscriber(q{DELETE FROM journal WHERE change ~ 'lost'},
+    q{INSERT INTO items VALUES (2, 9, 'twice'), (3, 9, 'foreign')});
+$judge->finish;
+is(findings(), join("\n", map {"subscription: 1 $_"} qw(foreign missing repeated)), 'control: wrong rows are found');
+
+# A pg_recvlogical that has confirmed nothing gets its transactions again.
+for my $is_crash (0, 1) {
+    $judge->operate($feed, 'pause');
+    $feed->resume(3600);
+    $judge->finish;
+    $feed->on('cluster')->stop;
+    $feed->on('cluster')->resume(1);
+    my $before = $judge->count('repeated after a crash');
+    $feed->allow_repetitions('crash') if $is_crash;
+    $judge->finish;
+    if ($is_crash) {
+        is(findings(), '', 'after a crash, repetitions are no finding');
+        cmp_ok($judge->count('repeated after a crash'), '>', $before, '... but are counted');
+    } else {
+        like(findings(), qr/\Atest_decoding: \d+ repeated\z/, 'control: repetitions without a crash are found');
+    }
+}
+
+$judge->operate($routed_feed, 'drop');
+$routed_feed->on('cluster')->create_slot;
+$judge->start_workload;
+$judge->compare(0);
+is(findings(), 'the dropped slot routed_feed has returned', 'control: a slot that the plain server lacks is found');
+
+my $reader = PgHaWire->new($site->cluster->node($site->primary)->{port}, database => 'app');
+$reader->must('BEGIN ISOLATION LEVEL REPEATABLE READ', 'SELECT 1');
+$judge->compare_vacuum(1);
+like(findings(), qr/\AVACUUM leaves \d+ dead rows, and on the plain server 0\z/, 'control: dead rows are found');
 done_testing();

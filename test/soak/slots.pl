@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaSlotJudge.pm. Started by scripts/soak slots. Prints a line for each fault, and exits with
-# status 1 after a finding.
+# The long run of t/lib/PgHaSlotJudge.pm, or with --measure that of t/lib/PgHaSlotTimes.pm. Started by scripts/soak
+# slots. Prints a line for each fault, and exits with status 1 after a finding.
 use strict;
 use warnings;
 use FindBin;
@@ -9,31 +9,64 @@ use lib "$FindBin::Bin/../../t/lib";
 use File::Spec;
 use Getopt::Long qw(GetOptions);
 use PgHaSlotJudge;
+use PgHaSlotTimes;
+use PgHaStock qw(percentile quantile);
+use POSIX qw(strftime);
 use Test::More;
+use Time::HiRes qw(time);
 
-GetOptions('seed=i' => \my $seed, 'faults=i' => \my $count) or exit 2;
+my ($seed, $count, $findings) = (1, 50, 0);
+GetOptions('seed=i' => \$seed, 'faults=i' => \$count, 'failover-slots' => \my $failover_slots,
+    'measure' => \my $measures) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
+
+if ($measures) {
+    PgHaSlotTimes::measure(failover_slots => $failover_slots);
+    done_testing();
+    exit;
+}
+die "the judge needs wal2json in the directory PG_HA_WAL2JSON\n" if !PgHaSlotSite::has_wal2json();
+
 srand $seed;
 my @faults = (@PgHaSlotJudge::faults, 'kill_primary');
-my @plan = map { +{ fault => $faults[ rand @faults ], standby => int rand 2, settles => int rand 2 } } 1 .. $count;
+my @plan = map {
+    +{ fault => $faults[ rand @faults ], standby => int rand 2, seconds => rand 1.5, is_idle => rand() < 0.2,
+        settles => rand() < 0.5, vacuums => rand() < 0.5, seed => int rand 1e9 }
+} 1 .. $count;
+my $judge = PgHaSlotJudge->new(limit => 600 + 300 * $count, failover_slots => $failover_slots);
 
-my ($judge, $number, $findings) = (PgHaSlotJudge->new(limit => 600 + 300 * $count), 0, 0);
-$judge->wait_copied($judge->primary);
-for my $step (@plan) {
-    my $began = time;
-    my @found = $judge->inject(%$step);
-    printf "%3d %-16s %3d s\n", ++$number, $step->{fault}, time - $began;
+sub report {
+    my ($what, $began) = @_;
+    printf "%s %-24s %5.1f s  %s\n", strftime('%T', localtime $began), $what, time - $began,
+        join ', ', $judge->take_operations;
+    my @found = $judge->take_findings;
     print "FINDING: $_\n" for @found;
     $findings += @found;
+    return;
 }
-my @found = $judge->finish;
-print "FINDING: $_\n" for @found;
-$findings += @found;
-my @seconds = sort { $a <=> $b } @{ $judge->{at_risk_seconds} };
-printf "seed %d: %d faults, %d findings, %d slots lost in a kill after the status had named them\n", $seed, $count,
-    $findings, $judge->{named_losses} // 0;
-printf "at risk after %d changes of primary: median %.0f s, longest %.0f s\n", scalar @seconds,
-    @seconds[ @seconds / 2, -1 ] if @seconds;
+
+while (my ($index, $step) = each @plan) {
+    my $began = time;
+    srand $step->{seed};
+    $judge->operate_at_random;
+    $judge->inject(%$step);
+    $judge->compare_vacuum if $step->{vacuums};
+    report(sprintf('%3d %s%s', $index + 1, $step->{fault}, $step->{is_idle} ? ', idle' : ''), $began);
+}
+my $began = time;
+$judge->finish;
+report('    end', $began);
+
+printf "seed %d: %d faults, %d findings, %d transactions or changes compared\n", $seed, $count, $findings,
+    $judge->count('compared');
+printf "slots lost in crashes: %d, in %d of %d crashes\n", $judge->count('lost in a crash'),
+    $judge->count('crashes with a loss'), scalar grep { $_->{fault} eq 'kill_primary' } @plan;
+printf "repeated transactions: %d after crashes, %d after clean stops of the primary\n",
+    $judge->count('repeated after a crash'), $judge->count('repeated after a clean stop');
+printf "refusals for a paused consumer after a re-clone: %d\n", $judge->count('excused refusals');
+my @seconds = $judge->seconds_at_risk;
+printf "at risk after %d changes of primary: median %.1f s, longest %.1f s\n", scalar @seconds,
+    quantile(0.5, @seconds), percentile(1, @seconds) if @seconds;
 is($findings, 0, 'no finding');
 done_testing();
