@@ -226,7 +226,7 @@ take_program() {
 # Debian 12, on which conda-forge's server runs.
 take_wal2json() {
     local prefix=$dir/wal2json-$pg_version config=$pg_bindir/pg_config
-    [ -e "$prefix/wal2json.c" ] || unpack_from_debian sid "$prefix" source --download-only wal2json || return 1
+    [ -e "$prefix/wal2json.c" ] || unpack_from_debian trixie "$prefix" source --download-only wal2json || return 1
     cc -w -O1 -fPIC -shared -I"$("$config" --includedir-server)" -I"$("$config" --includedir)" \
         -o "$prefix/wal2json.so" "$prefix/wal2json.c" && chmod -R a+rX "$prefix" || return 1
     export PG_HA_WAL2JSON=$prefix

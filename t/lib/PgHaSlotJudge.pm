@@ -32,7 +32,7 @@ sub new {
     my ($class, %given) = @_;
     my $site = PgHaSlotSite->new(%given);
     $site->start_other_servers;
-    $site->rows($site->server_of($_), 'app', 'CREATE TABLE churn (id int) WITH (autovacuum_enabled = off)')
+    $site->rows($site->server_of($_), 'app', 'CREATE TABLE churn (id int PRIMARY KEY) WITH (autovacuum_enabled = off)')
         for @PgHaSlotSite::sides;
     my $self = bless { site => $site, cluster => $site->cluster, workload => PgHaSlotWorkload->new($site),
         counts => {}, findings => [], operations => [], behind_clone => {} }, $class;
@@ -247,9 +247,8 @@ sub drill { return $_[0]->order('drill'); }
 
 sub rolling_restart {
     my ($self) = @_;
-    $self->order(qw(restart --rolling --all));
-    $self->{cluster}->adopt($_) for $self->{cluster}->names;
-    return;
+    $self->order(qw(config set), 'max_files_per_process=' . (1000 + ++$self->{restarts}));
+    return $self->order(qw(restart --rolling));
 }
 
 sub sql_switchover {
