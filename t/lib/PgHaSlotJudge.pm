@@ -276,7 +276,7 @@ sub restart_standby {
     $self->compare(0);
     $self->operate_at_random;
     $self->start_workload;
-    sleep 2 + rand 2;    # the length of the outage
+    sleep $self->{outage};
     $cluster->start($standby);
     my %is_same_slot = map { ($_ => $self->{created_at}{$_} < $stopped_at - 1) } $self->slots;
     return $self->check_copies_kept($standby, $log_size, grep { $is_same_slot{$_} } @copies);
@@ -307,13 +307,14 @@ sub start_workload {
     return;
 }
 
-# Takes the `fault`, the index of its `standby`, and the `seconds` before it. With `is_idle`, the workload starts only
-# after the fault. With `settles`, the round ends when all copies exist; otherwise the next fault may meet unfinished
-# ones.
+# Takes the `fault`, the index of its `standby`, the `seconds` before it, and those of a standby's `outage`. With
+# `is_idle`, the workload starts only after the fault. With `settles`, the round ends when all copies exist; otherwise
+# the next fault may meet unfinished ones.
 sub inject {
     my ($self, %given) = @_;
     my ($site, $fault) = ($self->{site}, $given{fault});
     my $old = $site->wait_whole;
+    $self->{outage} = $given{outage} // 1;
     $self->wrong_copies;    # notes which re-cloned standbys have their copies by now
     $self->{risk}->ignore($self->uncopyable_slots);
     $self->start_workload if !$given{is_idle};

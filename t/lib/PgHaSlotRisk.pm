@@ -14,7 +14,10 @@ use Time::HiRes qw(sleep time);
 sub new {
     my ($class, $site) = @_;
     my $self = bless { site => $site, dir => $site->cluster->dir }, $class;
-    $site->cluster->start_program('risk', sub { eval { $self->watch } or print STDERR $@; POSIX::_exit(1); });
+    $self->{pid} = $site->cluster->start_program('risk', sub {
+        eval { $self->watch } or print STDERR $@;
+        POSIX::_exit(1);
+    });
     return $self;
 }
 
@@ -28,8 +31,8 @@ sub ignore {
 # One value for each change of primary. A change that meets slots still at risk prolongs the value of the earlier one.
 sub seconds {
     my ($self) = @_;
-    my $error = PgHaCluster::read_file("$self->{dir}/risk.log");
-    $self->{site}->cluster->give_up("the measurement of the risk has failed: $error") if $error ne '';
+    $self->{site}->cluster->give_up("the measurement of the risk has failed; see $self->{dir}/risk.log")
+        if !PgHaCluster::is_running($self->{pid});
     return split /\n/, PgHaCluster::read_file("$self->{dir}/at_risk");
 }
 

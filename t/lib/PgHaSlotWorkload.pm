@@ -32,8 +32,8 @@ sub start {
         srand $seed;
         @$self{qw(id open)} = ($first_id, {});
         my $has_ended = eval { $self->step until -e $stop_file; $self->write_marker; 1 };
-        print STDERR $@;
-        POSIX::_exit($has_ended ? 0 : 1);
+        PgHaCluster::write_file($stop_file, $has_ended ? 'ended' : $@);
+        POSIX::_exit(0);
     });
     $self->{stop_file} = $stop_file;
     return;
@@ -48,10 +48,10 @@ sub marker { return ($_[0]{period} + 1) * $ids_per_period - 1; }
 sub stop {
     my ($self) = @_;
     my ($cluster, $pid) = ($self->{site}->cluster, delete $self->{pid});
-    PgHaCluster::write_file($self->{stop_file}, '');
+    PgHaCluster::append($self->{stop_file}, '');
     $cluster->until_true(120, 'the workload ends', sub { !PgHaCluster::is_running($pid) });
-    my $error = PgHaCluster::read_file($cluster->dir . '/workload.log');
-    return $error eq '' || $cluster->give_up("the workload has failed: $error");
+    my $result = PgHaCluster::read_file($self->{stop_file});
+    return $result eq 'ended' || $cluster->give_up("the workload has failed: $result");
 }
 
 # ---- in the workload's process ----

@@ -17,7 +17,7 @@ use Time::HiRes qw(time);
 
 my ($seed, $count, $findings) = (1, 50, 0);
 GetOptions('seed=i' => \$seed, 'faults=i' => \$count, 'failover-slots' => \my $failover_slots,
-    'measure' => \my $measures) or exit 2;
+    'fault=s' => \my @faults, 'measure' => \my $measures) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
@@ -29,10 +29,12 @@ if ($measures) {
 die "the judge needs wal2json in the directory PG_HA_WAL2JSON\n" if !PgHaSlotSite::has_wal2json();
 
 srand $seed;
-my @faults = (@PgHaSlotJudge::faults, 'kill_primary');
+@faults = (@PgHaSlotJudge::faults, 'kill_primary') if !@faults;
+# A long outage outlasts the intervals at which consumers and standbys report.
 my @plan = map {
     +{ fault => $faults[ rand @faults ], standby => int rand 2, seconds => rand 1.5, is_idle => rand() < 0.2,
-        settles => rand() < 0.5, vacuums => rand() < 0.5, seed => int rand 1e9 }
+        settles => rand() < 0.5, vacuums => rand() < 0.5, seed => int rand 1e9,
+        outage => rand() < 0.4 ? 15 : 2 }
 } 1 .. $count;
 my $judge = PgHaSlotJudge->new(limit => 600 + 300 * $count, failover_slots => $failover_slots);
 
