@@ -40,7 +40,7 @@ my $judge = PgHaSlotJudge->new(limit => 600 + 300 * $count, failover_slots => $f
 
 sub report {
     my ($what, $began) = @_;
-    printf "%s %-24s %5.1f s  %s\n", strftime('%T', localtime $began), $what, time - $began,
+    printf "%s %-35s %5.1f s  %s\n", strftime('%T', localtime $began), $what, time - $began,
         join ', ', $judge->take_operations;
     my @found = $judge->take_findings;
     print "FINDING: $_\n" for @found;
@@ -54,7 +54,8 @@ while (my ($index, $step) = each @plan) {
     $judge->operate_at_random;
     $judge->inject(%$step);
     $judge->compare_vacuum if $step->{vacuums};
-    report(sprintf('%3d %s%s', $index + 1, $step->{fault}, $step->{is_idle} ? ', idle' : ''), $began);
+    my $before = sprintf '%s for %.1f s', $step->{is_idle} ? 'idle' : 'busy', $step->{seconds};
+    report(sprintf('%3d %s, %s', $index + 1, $before, $step->{fault}), $began);
 }
 my $began = time;
 $judge->finish;
