@@ -7,7 +7,8 @@
 #   - A planned fault loses a slot, or fails. It may be refused for a slot that the status has named, if the slot's
 #     consumer is paused and a re-cloned standby therefore lacks its WAL.
 #   - The status does not name a slot that a crash has lost, or names one that is not lost.
-#   - A dropped slot returns.
+#   - A dropped slot returns. One that was dropped in the last second before a crash may return or be named as lost,
+#     and is counted.
 #   - A standby gets no copy of a slot, or a fault of that standby invalidates the copy.
 #   - VACUUM leaves other rows in an ordinary table.
 # A finding never ends the run: the judge creates a lost slot again, and continues.
@@ -35,7 +36,7 @@ sub new {
     $site->rows($site->server_of($_), 'app', 'CREATE TABLE churn (id int PRIMARY KEY) WITH (autovacuum_enabled = off)')
         for @PgHaSlotSite::sides;
     my $self = bless { site => $site, cluster => $site->cluster, workload => PgHaSlotWorkload->new($site),
-        counts => {}, findings => [], operations => [], behind_clone => {} }, $class;
+        counts => {}, findings => [], operations => [], behind_clone => {}, just_dropped => [] }, $class;
     $self->{consumers} = [ map { PgHaSlotConsumer->new(site => $site, %$_) }
         { slot => 'subscription' }, { slot => 'routed_subscription', is_routed => 1 },
         { slot => 'test_decoding', plugin => 'test_decoding' },
@@ -81,10 +82,8 @@ sub uncopyable_slots {
 sub operate {
     my ($self, $consumer, $operation) = @_;
     $consumer->$operation(rand() < 0.75 ? 1 : 10);
-    if ($operation eq 'create') {
-        $self->{created_at}{ $consumer->slot } = time;
-        delete $self->{behind_clone}{ $consumer->slot };
-    }
+    $self->{time_of}{$operation}{ $consumer->slot } = time;
+    delete $self->{behind_clone}{ $consumer->slot } if $operation eq 'create';
     push @{ $self->{operations} }, "$operation " . $consumer->slot;
     return;
 }
@@ -133,16 +132,16 @@ sub drop_on_primary {
 
 sub check_dropped_slots {
     my ($self) = @_;
-    my $site = $self->{site};
-    for my $slot (without([ $site->logical_slots($site->primary, 'true') ], $self->slots)) {
-        $self->find("the dropped slot $slot has returned");
-        $self->drop_on_primary($slot);
-    }
+    my ($site, @just_dropped) = ($self->{site}, splice @{ $self->{just_dropped} });
+    my @returned = without([ $site->logical_slots($site->primary, 'true') ], $self->slots);
+    $self->drop_on_primary($_) for @returned;
     my @named;
-    return if comes_true(5, sub { !(@named = $site->named('slots_lost')) });
-    $self->find("the status names slots as lost that exist or were dropped: @named");
+    comes_true(5, sub { !(@named = $site->named('slots_lost')) });
     $self->{cluster}->try_sql($site->primary, "SELECT ha_forget_slot('$_')") for @named;
-    return;
+    my @findings = ((map {"the dropped slot $_ has returned"} without(\@returned, @just_dropped)),
+        map {"the status names $_ as lost, which exists or was dropped"} without(\@named, @just_dropped));
+    $self->{counts}{'drops that a crash has undone'} += @returned + @named - @findings;
+    return $self->find(@findings);
 }
 
 # Stops the workload, and compares both sides. `is_crash` says whether the last fault may lose a slot.
@@ -197,7 +196,7 @@ sub wrong_copies {
         my @copies = $site->copies($standby);
         delete $self->{behind_clone}{$_}{$standby} for @copies;
         my @lacking = without([ $self->slots ], @copies, $self->uncopyable_slots);
-        my @dropped = without(\@copies, $self->slots);
+        my @dropped = without(\@copies, $self->slots, @{ $self->{just_dropped} });
         push @wrong, @lacking ? "$standby has no copy of @lacking" : (), @dropped ? "$standby still has @dropped" : ();
     }
     return @wrong;
@@ -278,7 +277,7 @@ sub restart_standby {
     $self->start_workload;
     sleep $self->{outage};
     $cluster->start($standby);
-    my %is_same_slot = map { ($_ => $self->{created_at}{$_} < $stopped_at - 1) } $self->slots;
+    my %is_same_slot = map { ($_ => $self->{time_of}{create}{$_} < $stopped_at - 1) } $self->slots;
     return $self->check_copies_kept($standby, $log_size, grep { $is_same_slot{$_} } @copies);
 }
 sub kill_standby { return $_[0]->restart_standby($_[1], 1); }
@@ -294,6 +293,8 @@ sub kill_primary {
     my ($self) = @_;
     my ($site, $cluster) = @$self{qw(site cluster)};
     $_->allow_repetitions('crash') for $self->consumers;
+    my @dropped = grep { $self->{time_of}{drop}{$_} > time - 1 } keys %{ $self->{time_of}{drop} };
+    $self->{just_dropped} = [ without(\@dropped, $self->slots) ];
     $cluster->kill_everything($site->primary);
     $cluster->wait_primary($site->standbys);
     return $cluster->start($site->primary);

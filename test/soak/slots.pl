@@ -67,6 +67,8 @@ printf "slots lost in crashes: %d, in %d of %d crashes\n", $judge->count('lost i
     $judge->count('crashes with a loss'), scalar grep { $_->{fault} eq 'kill_primary' } @plan;
 printf "repeated transactions: %d after crashes, %d after clean stops of the primary\n",
     $judge->count('repeated after a crash'), $judge->count('repeated after a clean stop');
+printf "slots that returned or were named as lost, after a drop in the last second before a crash: %d\n",
+    $judge->count('drops that a crash has undone');
 printf "refusals for a paused consumer after a re-clone: %d\n", $judge->count('excused refusals');
 my @seconds = $judge->seconds_at_risk;
 printf "at risk after %d changes of primary: median %.1f s, longest %.1f s\n", scalar @seconds,
