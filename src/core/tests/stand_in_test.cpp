@@ -163,7 +163,8 @@ TEST_F(StandIn, ItStaysThePrimaryWhileItWouldLoseSlots) {
     start_as_primary();
     settings.priority = 0;
     for (const bool keeps_slots : {true, false}) {
-        step(Sampled{.local = local, .history = {}, .probes = {.keeps_slots = keeps_slots}});
+        const Sampled sampled = {.local = local, .history = {}, .probes = {.keeps_slots = keeps_slots}};
+        step(sampled);
         node->reconfigure(settings);
         for (int i = 0; i < 10 && role() == Role::primary; ++i) {
             LocalState theirs;
@@ -173,6 +174,7 @@ TEST_F(StandIn, ItStaysThePrimaryWhileItWouldLoseSlots) {
             answer(2, 1, theirs);
             answer(3, 1, theirs);
             now += milliseconds(100);
+            step(sampled);
             step(Tick{});
         }
         EXPECT_EQ(role(), keeps_slots ? Role::primary : Role::deposed);
