@@ -1,209 +1,249 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Logical slots that are made for it survive failovers, from PostgreSQL 17 on: a subscription and pg_recvlogical go on with each next primary.
-# No subscriber is shown a row that the next primary may lack, and none waits for a member that is away.  Slots in the way are dealt with.
+# From PostgreSQL 17 on, every logical slot survives a change of primary, with no setting but wal_level and no option
+# at its consumer. No consumer gets a row that the next primary may lack, and a switchover repeats no change. Each
+# subtest starts and ends with three running members and no logical slot.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
-use PgHaCluster;
-use PgHaManual;
+use PgHaCtl;
 use PgHaSafety;
-use PgHaSubscriber;
+use PgHaShortForm qw(end_short_form);
+use PgHaSlotScenes;
 use Test::More;
-use Time::HiRes qw(sleep time);
+use Time::HiRes qw(time);
 
-plan skip_all => 'PostgreSQL copies logical slots from version 17 on' if PgHaCluster::major() < 17;
-my $failovers = $ENV{PG_HA_SLOT_FAILOVERS} // 3;
-my @section = ('docs/replication-slots.md', 'Logical slots on PostgreSQL 17 and later');
-my ($subscribe) = PgHaManual::code_of(@section, qr/^CREATE SUBSCRIPTION/);
-my ($argument, $function) = PgHaManual::code_of(@section, qr/=>|\(\)/);
-my $surviving = 'SELECT slot_name FROM pg_replication_slots WHERE synced AND NOT temporary AND invalidation_reason IS NULL';
-my $manually = "sync_replication_slots = off\nhot_standby_feedback = on\n";    # for the first parts only
-my $cluster = PgHaCluster->new(nodes => [qw(london paris rome outside)], limit => 360 + 60 * $failovers,
-    settings => $PgHaSubscriber::for_members . "${manually}max_replication_slots = 10\nallow_alter_system = off\npg_ha.min_sync_standbys = 1\n");
+plan skip_all => 'logical slots are copied from PostgreSQL 17 on' if !PgHaSlotScenes::copies_slots();
 my @members = qw(london paris rome);
+my $cluster = PgHaSlotScenes->new(nodes => [ @members, 'outside' ], limit => 600);
+my $ctl = PgHaCtl->new($cluster);
+my $ids = q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM };
+$cluster->start_voters;
+$cluster->start_outside('outside');
+$cluster->sql($_, 'CREATE TABLE news (id int PRIMARY KEY)') for qw(london outside);
+$cluster->sql('london', 'CREATE PUBLICATION news FOR TABLE news');
+$cluster->sql('outside', $_) for q{ALTER SYSTEM SET wal_retrieve_retry_interval = '200ms'}, 'SELECT pg_reload_conf()';
 
-sub Client::pid { return $_[0]{pid}; }
-sub start_feed {    # pg_recvlogical, until the test ends
-    my ($slot, $file, @servers) = @_;
-    my $pid = fork() // die "fork: $!";
-    if (!$pid) {
-        open STDOUT, '>>', "$file.log";
-        open STDERR, '>&', \*STDOUT;
-        exec "$cluster->{bindir}/pg_recvlogical", '-d', uri(@servers), '--slot', $slot, qw(--start --status-interval 1 -f), $file or POSIX::_exit(127);
-    }
-    push @{ $cluster->{helpers} }, bless { pid => $pid }, 'Client';
-    return $pid;
-}
-sub uri { return 'postgresql://postgres@' . $cluster->addresses(@_) . '/postgres?target_session_attrs=' . (@_ > 1 ? 'read-write' : 'any'); }
-sub without_pg_ha {
-    my ($name, @more) = @_;
-    my $node = $cluster->node($name);
-    $node->{command} = [ "$cluster->{bindir}/postgres", '-D', $node->{data}, '-c', 'shared_preload_libraries=', @more ];
+sub subscribe {
+    my ($primary) = @_;
+    $cluster->sql($_, 'DELETE FROM news') for $primary, 'outside';
+    $cluster->sql('outside', "CREATE SUBSCRIPTION reader CONNECTION '${\ $cluster->uri(@members)}' PUBLICATION news");
+    return $cluster->poll('outside', 'SELECT srsubstate FROM pg_subscription_rel', 'r', 'the table is copied');
 }
 
-# -- all slots are in use when pg_ha looks for one
-$cluster->init('london');
-without_pg_ha('london');
-$cluster->start('london');
-$cluster->sql('london', q{SELECT pg_create_physical_replication_slot('other' || n) FROM generate_series(1, 10) n});
-$cluster->stop('london');
-delete $cluster->node('london')->{command};
-$cluster->start('london');
-$cluster->wait_log('london', qr/logical subscribers have to wait: all replication slots are in use.*HINT:  Raise max_replication_slots/s,
-    'the log says what is missing');
-my $worker = $cluster->process('london', 'pg_ha subscribers');
-$cluster->sql('london', q{SELECT pg_drop_replication_slot('other' || n) FROM generate_series(1, 10) n});
-$cluster->poll('london', q{SELECT active_pid FROM pg_replication_slots WHERE slot_name = 'pg_ha_confirmed'}, $worker, 'the same process takes the first that is free');
-
-# -- somebody copies slots by hand, often
-$cluster->sql('london', $_) for 'CREATE EXTENSION pg_ha', 'SELECT ha_bootstrap()';
-$cluster->poll('london', 'SELECT ha_is_primary()', 't', 'the first node is the primary');
-$cluster->sql('london', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
-for my $name (qw(paris rome)) {
-    $cluster->clone($name, 'london');
-    $cluster->start($name);
+sub reaches_subscriber {
+    my ($primary, $id, $what) = @_;
+    $cluster->sql($primary, "INSERT INTO news VALUES ($id)");
+    return $cluster->poll_rows('outside', "$ids news", $cluster->sql($primary, "$ids news"), $what);
 }
-sub failover_is_possible { $cluster->poll($_[0], 'SELECT failover_possible, voters FROM ha_cluster', 't|3', 'a failover is possible, with allow_alter_system = off'); }
-failover_is_possible('london');
-$cluster->sql('london', $_) for q{SELECT pg_create_logical_replication_slot('copied', 'test_decoding', failover => true)},
-    q{SELECT pg_create_logical_replication_slot('left', 'test_decoding')};
-$cluster->wait_standby_of('paris', 'london');
-$cluster->sql('paris', 'SELECT pg_sync_replication_slots();' x 30);
-is($cluster->sql('paris', q{SELECT synced FROM pg_replication_slots WHERE slot_name = 'copied'}), 't', 'one session copies the slots thirty times');
 
-# -- copies that nobody renews do not fill the disk
-$cluster->write_node_settings('paris', 'pg_ha.retention_size' => q{'2MB'});
-$cluster->sql('paris', 'SELECT pg_reload_conf()');
-$cluster->poll('paris', q{SELECT state FROM ha_slots WHERE slot_name = 'copied' AND reason LIKE '%copy%'}, 'following', 'a standby tells of its copy');
-for my $id (-4 .. -1) { $cluster->sql('london', $_) for "INSERT INTO ledger VALUES ($id, 0)", 'SELECT pg_switch_wal()'; }
-$cluster->poll('paris', q{SELECT count(*) FROM ha_events WHERE reason LIKE 'drops logical replication slot copied %too much WAL%'}, '1',
-    'beyond the limit it is dropped');
-$cluster->write_node_settings('paris');
-$cluster->sql('paris', 'SELECT pg_reload_conf()');
-
-# -- a reader of this very server goes on there, though it is no primary any more
-$cluster->stop('london');
-my $next = $cluster->wait_primary(qw(paris rome));
-$cluster->sql($next, 'INSERT INTO ledger VALUES (1, 0)');
-$cluster->stop($_) for sort { ($a eq $next) <=> ($b eq $next) } qw(paris rome);
-$cluster->start('london');
-$cluster->stop('london');    # nobody was heard yet, and its control file calls it a standby from now on
-$cluster->start('london');
-my $reader = start_feed('left', $cluster->dir . '/left', 'london');
-$cluster->poll('london', q{SELECT active FROM pg_replication_slots WHERE slot_name = 'left'}, 't', 'a subscriber finds its slot on the old primary');
-$cluster->start($_) for qw(paris rome);
-$next = $cluster->wait_primary(qw(paris rome));
-$cluster->wait_standby_of('london', $next);
-$cluster->poll('london', q{SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE slot_type = 'logical'}, 'left', 'and only that one stays');
-$cluster->sql($next, 'INSERT INTO ledger VALUES (-5, 0)');
-$cluster->until_true(60, 'its reader gets what the next primary writes', sub { (PgHaCluster::run_command(10, 'grep', '-q', ':-5 ', $cluster->dir . '/left'))[0] == 0 });
-kill 'TERM', $reader;
-$cluster->poll('london', q{SELECT active FROM pg_replication_slots WHERE slot_name = 'left'}, 'f', 'the reader has ended');
-$cluster->sql('london', q{SELECT pg_drop_replication_slot('left')});
-
-# -- from now on the standbys copy slots by themselves, for two subscribers
-$cluster->wait_standby_of($_, $next) for grep { $_ ne $next } @members;    # one may have to be rewound first
-sub copy_slots {
-    my ($name, $whether) = @_;
-    $cluster->write_node_settings($name, sync_replication_slots => $whether);
-    $cluster->sql($name, 'SELECT pg_reload_conf()');
-}
-for my $name ((grep { $_ ne $next } @members), $next) {    # a restart without hot_standby_feedback in the files
-    $cluster->stop($name);
-    my $file = $cluster->data($name) . '/postgresql.conf';
-    PgHaCluster::write_file($file, PgHaCluster::read_file($file) =~ s/\Q$manually\E//r);
-}
-$cluster->start($_) for @members;
-$next = $cluster->wait_primary(@members);
-failover_is_possible($next);
-$cluster->init('outside');
-without_pg_ha('outside', '-c', 'allow_alter_system=on');
-$cluster->start('outside');
-my $feed = $cluster->dir . '/feed';
-$cluster->sql($next, $_) for 'CREATE PUBLICATION news FOR TABLE ledger', 'SELECT ' . $function =~ s/\(\)/('feed', 'test_decoding', $argument)/r;
-$cluster->sql('outside', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
-$cluster->sql('outside', $subscribe =~ s/[.]{3}/reader CONNECTION '${\ uri(@members)}' PUBLICATION news/r);
-my $consumer = start_feed('feed', $feed, @members);
-$cluster->ledger->start(@members);
-$cluster->ledger->wait(100, 'under the eyes of two subscribers');
-
-sub primary { return ($cluster->primaries)[0]; }
-sub wait_copied {
-    my ($new) = @_;
-    for my $standby (grep { $_ ne $new } @members) {
-        $cluster->poll($standby, "SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM ($surviving) slots", 'feed reader', "$standby has both slots", 90);
-    }
-}
-sub newest { return $cluster->sql($_[0], 'SELECT coalesce(max(id), 0) FROM ledger'); }
-
-# The next primary has an older copy of a slot than the third server, and its consumer stays away.
-sub leave_behind {
+sub next_primary {
     my ($old) = @_;
-    my ($target, $third) = grep { $_ ne $old } @members;
-    my $copied = 'SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = ';
-    copy_slots($target, 'off');
-    my $end = $cluster->sql($target, $copied . q{'feed'});
-    $cluster->poll($third, "SELECT ($copied 'feed') > '$end'", 't', "$target falls behind $third");
+    return $cluster->wait_primary($cluster->standbys_of($old));
+}
+
+subtest 'a subscription through a clean restart' => sub {
+    my $old = $cluster->settled_primary;
+    subscribe($old);
+    reaches_subscriber($old, 1, 'the subscription works');
+    $cluster->stop($old);
+    my $new = next_primary($old);
+    $cluster->start($old);
+    is($cluster->logical_slots($new), 'reader', "$new has the slot");
+    reaches_subscriber($new, 2, 'the subscriber has each row');
+    is($cluster->sql('outside', 'SELECT subfailover FROM pg_subscription'), 'f', '... without the failover option');
+    $cluster->wait_copies($new, 'reader');
+    is($cluster->sql($old, q{SELECT synced FROM pg_replication_slots WHERE slot_name = 'reader'}), 't',
+        "the former primary's slot is a copy");
+    $ctl->comes_to_say(0, qr/\Ahealthy(?!.*slots)/s, 'the status is healthy', 'status', '-d', $ctl->conninfo($new));
+    $cluster->sql('outside', 'DROP SUBSCRIPTION reader');
+    $cluster->wait_slots('', @members);
+};
+end_short_form();
+
+subtest 'no row that the standbys lack' => sub {
+    my $old = $cluster->settled_primary;
+    my ($away, $there) = $cluster->standbys_of($old);
+    subscribe($old);
+    $cluster->wait_copies($old, 'reader');
+    $cluster->keep_standbys($old);
+    $cluster->stop($away);
+    my $begin = time;
+    reaches_subscriber($old, 1, 'no subscriber waits for a member that is away');
+    cmp_ok(time - $begin, '<', 5, '... or for a segment to fill');
+
+    my $sender = $cluster->hold_stream($old, $there);
+    my $waiting = q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'WaitForStandbyConfirmation'};
+    my $session = $cluster->session($old);
+    $session->ask(join ';', map({"SELECT pg_create_logical_replication_slot('$_', 'test_decoding')"} qw(polled fresh)),
+        'SET synchronous_commit = local', 'INSERT INTO news VALUES (2)');
+    $session->begin(q{SELECT data FROM pg_logical_slot_get_changes('polled', NULL, NULL)});
+    my $consumer = $cluster->start_consumer($old, 'fresh');
+    $cluster->until_true(60, 'the three consumers wait, or one has the row',
+        sub { $cluster->sql($old, $waiting) == 3 || $cluster->received('fresh', 'news') });
+    safety(is($session->answer(0.1), undef, 'a consumer in SQL of a slot that is new gets no unconfirmed row'));
+    safety(is_deeply([ $cluster->received('fresh', 'news') ], [], '... nor does pg_recvlogical'));
+    safety(is($cluster->sql('outside', "$ids news"), 1, '... nor the subscriber'));
+    kill 'CONT', $sender;
+    like($session->answer, qr/INSERT: id\[integer\]:2$/m, 'once a standby has the row, they get it');
+    $cluster->wait_received('fresh', 'news', 2);
+    $session->end;
     kill 'TERM', $consumer;
-    $cluster->switch_over($old, $target);
-    copy_slots($target, 'on');
-    $cluster->ledger->wait(100, "on $target");
-    $end = $cluster->sql($target, 'SELECT pg_current_wal_lsn()');
-    $cluster->poll($third, "SELECT ($copied 'reader') > '$end'", 't', "$third goes on to copy the slots of those who are there", 90);
-    $consumer = start_feed('feed', $feed, @members);
-}
+    $cluster->drop_slots($old, qw(polled fresh));
+    $cluster->wait_slots('reader', $there);
 
-# -- from primary to primary
-for my $round (1 .. $failovers) {
-    my $old = primary();
-    wait_copied($old);
-    if ($round % 3 == 1) {
-        $cluster->kill_everything($old);
-        $cluster->wait_primary(grep { $_ ne $old } @members);
-        $cluster->start($old);
-    } elsif ($round % 3 == 2) {
-        leave_behind($old);
-    } else {    # whoever copies its slots waits for an answer, and must not hold up the promotion
-        $cluster->freeze($old);
-        $cluster->wait_primary(grep { $_ ne $old } @members);
-        $cluster->thaw($old);
-    }
-    $cluster->ledger->wait(100, "after failover $round");
-    my $new = primary();
-    my $row = newest($new);
-    $cluster->poll('outside', "SELECT count(*) FROM ledger WHERE id = $row", '1', "the subscription goes on with $new", 60);
-}
+    $cluster->hold_stream($old, $there);
+    $cluster->sql($old, 'SET synchronous_commit = local; INSERT INTO news VALUES (3)');
+    $cluster->poll($old, $waiting, 1, 'the subscriber waits for a row that only the primary has');
+    $cluster->kill_everything($old);
+    $cluster->start($away);
+    my $new = next_primary($old);
+    reaches_subscriber($new, 4, 'after a failover, the subscriber has the rows of the cluster');
+    is($cluster->sql('outside', "$ids news"), '1 2 4', '... and not the row that was taken back');
+    $cluster->start($old);
+    $cluster->settled_primary;
+    $cluster->wait_copies($new, 'reader');
+    $cluster->sql('outside', 'DROP SUBSCRIPTION reader');
+    $cluster->wait_slots('', @members);
+};
 
-# -- ahead of the standbys is nobody
-my $last = primary();
-wait_copied($last);
-$cluster->ledger->stop;
-my ($away, $there) = grep { $_ ne $last } @members;
-$cluster->stop($away);
-my $begin = time;
-$cluster->sql($last, 'INSERT INTO ledger VALUES (2000000001, 0)');
-$cluster->poll('outside', 'SELECT count(*) FROM ledger WHERE id = 2000000001', '1', 'nobody waits for a member that is away');
-cmp_ok(time - $begin, '<', 5, '... nor for a segment to fill');
-$cluster->hold_stream($last, $there);
-$cluster->sql($last, 'SET synchronous_commit = local; INSERT INTO ledger VALUES (2000000002, 0)');
-sleep 2;
-safety(is($cluster->sql('outside', 'SELECT count(*) FROM ledger WHERE id = 2000000002'), '0', 'a row that no standby has is not shown'));
-$cluster->kill_everything($last);
-$cluster->start($away);
-$next = $cluster->wait_primary($away, $there);
-$cluster->sql($next, 'INSERT INTO ledger VALUES (2000000003, 0)');
-$cluster->poll('outside', 'SELECT count(*) FROM ledger WHERE id = 2000000003', '1', 'the next primary goes on', 60);
+subtest 'a switchover repeats no change' => sub {
+    my $old = $cluster->settled_primary;
+    $cluster->create_slots($old, qw(again dropped polled streamed));
+    $cluster->wait_copies($old, 'again dropped polled streamed');
+    my @seldom = qw(--status-interval 1000 --fsync-interval 1000);    # so it confirms only on request
+    my $consumer = $cluster->start_consumer($old, 'streamed', @seldom);
+    $cluster->ledger->start(@members);
+    $cluster->ledger->wait(100, "on $old");
+    $cluster->until_true(60, 'pg_recvlogical reads', sub { $cluster->received('streamed', 'ledger') });
 
-# -- what the subscribers have got
-my $sum = 'SELECT count(*), md5(string_agg(id::text, \' \' ORDER BY id)) FROM ledger';
-is($cluster->sql('outside', $sum), $cluster->sql($next, $sum), 'the subscriber has each row, and no other');
-$cluster->until_true(60, 'pg_recvlogical has the last row', sub { (PgHaCluster::run_command(10, 'grep', '-q', '2000000003', $feed))[0] == 0 });
-my (%seen, @order);
-open my $in, '<', $feed or die "$feed: $!";
-while (<$in>) { push @order, $1 if /INSERT: id\[bigint\]:(\d+)/ && !$seen{$1}++; }    # after a break it may get some again
-my $rows = q{SELECT string_agg(id::text, ' ' ORDER BY %s) FROM ledger WHERE id > 1};    # the first was there before the slot
-safety(is(join(' ', sort { $a <=> $b } @order), $cluster->sql($next, sprintf $rows, 'id'), 'so has pg_recvlogical'));
-safety(is(join(' ', @order), $cluster->sql($next, sprintf $rows, 'xmin::text::bigint'), '... in order'));
+    $cluster->sql($old, 'INSERT INTO news VALUES (10)');
+    $cluster->drop_slots($old, qw(again dropped));
+    $cluster->create_slots($old, 'again');
+    $cluster->sql($old, 'INSERT INTO news VALUES (11)');
+    my @polled = $cluster->consume($old, 'polled', 'ledger');
+    $cluster->switch_over($old);
+    my $new = next_primary($old);
+    is($cluster->logical_slots($new), 'again polled streamed', 'a slot that was just dropped stays dropped');
+    $cluster->wait_ended($consumer);
+    $consumer = $cluster->start_consumer($new, 'streamed', @seldom);
+    $cluster->ledger->wait(100, "on $new");
+    $cluster->ledger->stop;
+    $cluster->sql($new, 'INSERT INTO news VALUES (12)');
+    $cluster->wait_received('streamed', 'news', 12);
+    push @polled, $cluster->consume($new, 'polled', 'ledger');
+    my $rows = $cluster->sql($new, "$ids ledger");
+    safety(is(join(' ', sort { $a <=> $b } @polled), $rows, 'a consumer in SQL gets each row once'));
+    safety(is_deeply([ $cluster->received('streamed', 'ledger') ], \@polled, 'so does pg_recvlogical, in that order'));
+    safety(is_deeply([ $cluster->consume($new, 'again', 'news') ], [ 11, 12 ],
+        'a slot that was just created again continues from its new position'));
+    $cluster->wait_health($new, 'slots_lost', '0|', 'the dropped slot does not count as lost');
+    kill 'TERM', $consumer;
+    $cluster->drop_slots($new, qw(again polled streamed));
+    $cluster->wait_slots('', @members);
+};
+
+# Decoding from the slot's restart_lsn needs the slot's snapshot, because a transaction was open there. It also needs
+# catalog rows that VACUUM FULL has moved.
+subtest 'a slot without a consumer on a busy primary' => sub {
+    my $old = $cluster->settled_primary;
+    my @full = map { $cluster->fill_slots($_) } $cluster->standbys_of($old);
+    $cluster->sql($old, 'CREATE TABLE shapes (id int)');
+    $cluster->create_slots($old, 'idle');
+    $cluster->ledger->start(@members);
+    my ($first, $second) = map { $cluster->session($old) } 1 .. 2;
+    my $begun = $first->ask('BEGIN; INSERT INTO shapes VALUES (1); SELECT pg_current_wal_insert_lsn()');
+    $cluster->sql($old, 'SELECT pg_log_standby_snapshot()');
+    $second->ask('BEGIN; INSERT INTO shapes VALUES (2)');
+    $first->ask('COMMIT');
+    $cluster->until_true(60, 'the slot restarts within the first transaction', sub {
+        $cluster->sql($old, 'SELECT pg_log_standby_snapshot(); INSERT INTO news SELECT max(id) + 1 FROM news'
+            . ' HAVING count(*) > 0');
+        $cluster->consume($old, 'idle', 'shapes');
+        return $cluster->sql($old, "SELECT restart_lsn >= '$begun' FROM pg_replication_slots WHERE slot_name = 'idle'")
+            eq 't';
+    });
+    $second->ask(q{ALTER TABLE shapes ADD color text; INSERT INTO shapes VALUES (3, 'red'); COMMIT});
+    $cluster->sql($old, $_) for 'VACUUM FULL pg_class', 'VACUUM FULL pg_attribute', 'ALTER TABLE shapes DROP color',
+        'INSERT INTO shapes VALUES (4)';
+    $first->ask('BEGIN; INSERT INTO shapes VALUES (-1)');
+    $_->end for @full;
+    $cluster->wait_copies($old, 'idle');
+
+    $cluster->kill_everything($old);
+    $_->end for $first, $second;
+    my $new = next_primary($old);
+    $cluster->ledger->stop;
+    $cluster->sql($new, 'INSERT INTO shapes VALUES (5)');
+    my $changes = $cluster->sql($new, q{SELECT data FROM pg_logical_slot_get_changes('idle', NULL, NULL)});
+    safety(is_deeply([ $changes =~ /^table public[.]shapes: INSERT: id\[integer\]:(.*)/mg ],
+        [ 2, q{3 color[text]:'red'}, 4, 5 ], "$new decodes each change with the columns of its time"));
+    $cluster->start($old);
+    $cluster->settled_primary;
+    $cluster->wait_copies($new, 'idle');
+    $cluster->drop_slots($new, 'idle');
+    $cluster->wait_slots('', @members);
+};
+
+# The third member's worker waits for an answer of the frozen primary, which must not delay it or the promotion.
+subtest 'a successor with an older copy than the third member' => sub {
+    my $old = $cluster->settled_primary;
+    my ($target, $third) = $cluster->standbys_of($old);
+    my $position = q{SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'feed'};
+    $cluster->reload_with($target, 'pg_ha.failover_priority' => 101);
+    $cluster->create_slots($old, 'feed');
+    $cluster->wait_copies($old, 'feed');
+    $cluster->poll($third, "SELECT priority FROM ha_members WHERE name = '$target'", 101, "$target is preferred");
+    my $worker = $cluster->hold_copies($target);
+    $cluster->sql($old, 'INSERT INTO news VALUES (-1)');
+    is_deeply([ $cluster->consume($old, 'feed', 'news') ], [-1], 'the consumer reads');
+    $cluster->poll($third, $position, $cluster->sql($old, $position), "the copy of $third follows");
+    $cluster->wait_replayed($old, $target);
+    $cluster->freeze($old);
+    kill 'CONT', $worker;
+    is(next_primary($old), $target, 'a frozen primary is replaced');
+    $cluster->create_slots($target, 'later');
+    $cluster->wait_slots('feed later', $third);
+    $cluster->poll($third, $position, $cluster->sql($target, $position), "the copy of $third is that of $target");
+    $cluster->thaw($old);
+    $cluster->sql($target, 'INSERT INTO news VALUES (-2)');
+    safety(is_deeply([ $cluster->consume($target, 'feed', 'news') ], [ -1, -2 ], 'a change is repeated, not lost'));
+    $cluster->reload_with($target);
+    $cluster->settled_primary;
+    $cluster->drop_slots($target, qw(feed later));
+    $cluster->wait_slots('', @members);
+};
+
+subtest 'a database with a slot is dropped' => sub {
+    my $primary = $cluster->settled_primary;
+    my $copiers = q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_ha_slots'};
+    $cluster->poll($primary, $copiers, 0, 'without logical slots, no standby connects for them');
+    $cluster->sql($primary, 'CREATE DATABASE shop');
+    $cluster->must_run("$cluster->{bindir}/pg_recvlogical", '-d', $cluster->uri($primary) =~ s{/postgres[?]}{/shop?}r,
+        qw(--slot orders --create-slot));
+    $cluster->wait_copies($primary, 'orders');
+    $cluster->poll($primary, $copiers, 2, 'with a slot, each has one connection');
+    $cluster->sql($primary, 'DROP DATABASE shop');
+    $cluster->wait_replayed($primary, $cluster->standbys_of($primary));
+    $cluster->wait_slots('', @members);
+    $cluster->poll($primary, $copiers, 0, '... which ends with the last slot');
+    $cluster->wait_health($primary, 'slots_lost', '0|', 'no slot counts as lost');
+};
+
+subtest "no free slot for pg_ha's own" => sub {
+    $cluster->stop('outside');
+    $cluster->write_node_settings('outside', shared_preload_libraries => q{''}, max_replication_slots => 1);
+    $cluster->start('outside');
+    $cluster->sql('outside', q{SELECT pg_create_physical_replication_slot('other')});
+    $cluster->stop('outside');
+    $cluster->write_node_settings('outside', 'pg_ha.peers' => q{''}, max_replication_slots => 1);
+    $cluster->start('outside');
+    $cluster->wait_log('outside', qr/subscribers have to wait: all replication slots are in use.*HINT:  Raise max_rep/s,
+        'the log says what is missing');
+    my $worker = $cluster->process('outside', 'pg_ha subscribers');
+    $cluster->drop_slots('outside', 'other');
+    $cluster->poll('outside', q{SELECT active_pid FROM pg_replication_slots WHERE slot_name = 'pg_ha_confirmed'},
+        $worker, 'the same process takes the first that is free');
+};
 done_testing();

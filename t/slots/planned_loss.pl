@@ -1,34 +1,51 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# No planned command loses a logical replication slot in silence. These slots are no failover slots.
+# No planned command loses a replication slot, unless the user has said so. A slot that is abandoned or invalidated
+# does not prevent a switchover permanently. The standbys lack each slot because all their slots are in use.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
-use PgHaCluster;
 use PgHaCtl;
+use PgHaSlotScenes;
 use Test::More;
 
-my $cluster = PgHaCluster->new(settings => "wal_level = logical\n");
+my $cluster = PgHaSlotScenes->new(settings => "pg_ha.slot_copy_timeout = 0\nwal_keep_size = 0\n");
 $cluster->start_all;
 my $ctl = PgHaCtl->new($cluster);
 my @all = ('-d', $ctl->conninfo);
-my ($primary, $slot, $number);
+my ($primary, $slot, $number, @full);
 
 # Each case gets a new slot on the current primary, and a status that names it.
 sub next_case {
-    $primary = $cluster->wait_whole;
+    my ($create) = @_;
+    $primary = $cluster->settled_primary;
+    $cluster->wait_slots('', $cluster->names);
+    @full = map { $cluster->fill_slots($_) } $cluster->standbys_of($primary);
     $slot = 'feed' . ++$number;
-    $cluster->sql($primary, q{SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE plugin > ''});
-    $cluster->sql($primary, "SELECT pg_create_logical_replication_slot('$slot', 'test_decoding')");
-    $cluster->poll($primary, 'SELECT count(*) FROM ha_members WHERE streaming AND in_sync_set AND NOT is_self'
-        . ' AND timeline = (SELECT timeline FROM ha_members WHERE is_self)', 2, 'both standbys stream');
-    return $ctl->comes_to_say(0, qr/^  $primary: .*may lose these logical replication slots: $slot$/m,
-        "a standby's status names $slot", 'status', '-d', $ctl->conninfo(standby()));
+    $cluster->sql($primary, sprintf $create // q{SELECT pg_create_logical_replication_slot('%s', 'pgoutput')}, $slot);
+    return $cluster->poll(standby(), "SELECT reason FROM ha_members WHERE name = '$primary'",
+        qr/may lose these replication slots: $slot$/, "a standby names $slot");
 }
-sub standby { return (grep { $_ ne $primary } $cluster->names)[0]; }
+sub standby { return ($cluster->standbys_of($primary))[0]; }
 sub stays { return is($cluster->wait_whole, $primary, '... and the primary stays'); }
-sub moves { return ok($cluster->wait_primary(grep { $_ ne $primary } $cluster->names), '... and the primary moves'); }
+
+sub moves {
+    my $new = $cluster->wait_primary($cluster->standbys_of($primary));
+    $_->end for splice @full;
+    return $new;
+}
+
+sub moves_without_slot {
+    my $new = moves();
+    $cluster->wait_health($new, 'slots_lost', qr/^1[|].*\b$slot\b/, "... and $new reports the loss");
+    return $cluster->sql($new, "SELECT ha_forget_slot('$slot')");
+}
+
+sub refusal_of {
+    my ($name, $query) = @_;
+    return ($cluster->try_sql($name, $query, 90))[2];
+}
 
 sub on_terminal {
     my ($typed) = @_;
@@ -39,32 +56,73 @@ sub on_terminal {
 }
 
 unlike($ctl->says(0, qr/healthy/, 'a cluster without slots', 'status', @all), qr/may lose/, 'control: none is named');
-next_case();
-$ctl->says(1, qr/would be lost.*: $slot\n.*--accept-slot-loss/s, 'a drill refuses', 'drill', @all);
-$ctl->says(1, qr/would be lost.*: $slot/, '... before it kills', 'drill', @all,
-    '--kill', 'touch ' . $cluster->dir . '/x');
-ok(!-e $cluster->dir . '/x', '... and has not run the command');
-like(on_terminal('n'), qr/^status 1: .*slots: $slot\s.*Switch over anyway.*not confirmed/s, 'a terminal is asked');
-for my $call ([ $primary, 'ha_switchover' ], [ standby(), 'ha_request_switchover' ]) {
-    like(($cluster->try_sql($call->[0], "SET pg_ha.refuse_slot_loss = on; SELECT $call->[1]()"))[2],
-        qr/ERROR: +HA013: .*: $slot$/m, "$call->[1]() can refuse");
-}
-stays();
-like(on_terminal('y'), qr/^status 0: .*Switch over anyway.*is the primary/s, 'the terminal can agree');
-moves();
 
-next_case();
-$ctl->says(1, qr/slots: $slot\n.*--accept-slot-loss/s, 'without a terminal, a switchover refuses', 'switchover', @all);
-stays();
-$ctl->says(0, qr/WARNING: .*slots: $slot$/m, '... unless the loss is accepted', qw(switchover --accept-slot-loss),
-    @all);
-moves();
+subtest 'from SQL' => sub {
+    next_case();
+    my $refusal = refusal_of($primary, 'SELECT ha_switchover()');
+    like($refusal, qr/ERROR: +HA013: .*: $slot$/m, 'ha_switchover() refuses');
+    like($refusal, qr/^HINT: .*$_/mi, "... and its hint has: $_")
+        for 'drop', 'SET pg_ha.refuse_slot_loss = off', '--accept-slot-loss';
+    like(refusal_of(standby(), 'SELECT ha_request_switchover()'), qr/ERROR: +HA013: .*: $slot$/m,
+        'so does ha_request_switchover()');
+    stays();
+    like(refusal_of($primary, 'SET pg_ha.refuse_slot_loss = off; SELECT ha_switchover()'),
+        qr/\AWARNING: +HA013: .*: $slot$(?!.*ERROR)/ms, 'with the setting, it only names the slot');
+    moves_without_slot();
+};
 
-next_case();
-my ($status, undef, $error) = $cluster->try_sql($primary, 'SELECT ha_switchover()');
-like("$status $error", qr/^0 .*WARNING: +HA013: .*: $slot$/ms, 'ha_switchover() names the slot');
-moves();
+subtest 'on a terminal' => sub {
+    next_case();
+    like(on_terminal('n'), qr/^status 1: .*slots: $slot\s.*Switch over anyway.*not confirmed/s, 'the user is asked');
+    stays();
+    like(on_terminal('y'), qr/^status 0: .*Switch over anyway.*is the primary/s, 'the user can agree');
+    moves_without_slot();
+};
 
-next_case();
-$ctl->says(0, qr/passed.*slots: $slot$/ms, 'a drill may lose it, and says so', 'drill', @all, '--accept-slot-loss');
+subtest 'in a script' => sub {
+    next_case();
+    $ctl->says(1, qr/slots: $slot\n.*--accept-slot-loss/s, 'a switchover refuses', 'switchover', @all);
+    stays();
+    $ctl->says(0, qr/WARNING: .*slots: $slot$/m, '... unless the loss is accepted', qw(switchover --accept-slot-loss),
+        @all);
+    moves_without_slot();
+};
+
+subtest 'a drill' => sub {
+    next_case();
+    my $file = $cluster->dir . '/killed';
+    $ctl->says(1, qr/would be lost.*: $slot\n.*--accept-slot-loss/s, 'it refuses', qw(drill --kill), "touch $file",
+        @all);
+    ok(!-e $file, '... before it runs the command');
+    $ctl->says(0, qr/passed.*slots: $slot$/ms, 'it may lose the slot, and says so', qw(drill --accept-slot-loss), @all);
+    moves_without_slot();
+};
+
+subtest 'a physical slot that is abandoned' => sub {
+    next_case(q{SELECT pg_create_physical_replication_slot('%s', true)});
+    like(refusal_of($primary, 'SELECT ha_switchover()'), qr/ERROR: +HA013: .*: $slot$/m, 'it counts too');
+    $cluster->drop_slots($primary, $slot);
+    $cluster->switch_over($primary);
+    $cluster->wait_health(moves(), 'slots_lost', '0|', 'once it is dropped, a switchover loses nothing');
+};
+
+subtest 'an invalidated and a temporary slot' => sub {
+    next_case();
+    $cluster->reload_with($primary, max_slot_wal_keep_size => q{'4MB'});
+    $cluster->until_true(60, "PostgreSQL has invalidated $slot", sub {
+        $cluster->sql($primary, $_) for 'SELECT txid_current()', 'SELECT pg_switch_wal()';
+        $cluster->wait_replayed($primary, $cluster->standbys_of($primary));
+        $cluster->sql($primary, 'CHECKPOINT');
+        return $cluster->logical_slots($primary) eq '';
+    });
+    $cluster->reload_with($primary);
+    my $session = $cluster->session($primary);
+    $session->ask(q{SELECT pg_create_logical_replication_slot('passing', 'pgoutput', temporary => true)});
+    is($cluster->sql($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'}), 2,
+        'the primary has both');
+    $cluster->wait_reason($primary, 'slots_at_risk', 0);
+    $ctl->says(0, qr/is the primary/, 'neither prevents a switchover', 'switchover', @all);
+    $cluster->wait_health(moves(), 'slots_lost', '0|', '... or counts as lost');
+    $session->end;
+};
 done_testing();

@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The logical slots of a cluster of release 1.6 survive the rolling update to this tree, with and without the failover
+# option, and their consumers miss no change. Started by scripts/mixed-versions.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../t/lib";
+use List::Util qw(uniq);
+use PgHaSafety;
+use PgHaSlotScenes;
+use Test::More;
+
+my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
+die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
+plan skip_all => 'logical slots are copied from PostgreSQL 17 on' if !PgHaSlotScenes::copies_slots();
+
+my $cluster = PgHaSlotScenes->new(bindir => $bindir{old}, settings => "sync_replication_slots = on\n");
+$cluster->start_all;
+$cluster->sql('london', $_) for 'CREATE TABLE news (id serial)',
+    q{SELECT pg_create_logical_replication_slot('marked', 'test_decoding', failover => true)};
+$cluster->create_slots('london', 'plain');
+$cluster->wait_slots('marked', qw(paris rome));
+my %received;
+
+sub write_and_consume {
+    my ($primary) = @_;
+    $cluster->sql($primary, 'INSERT INTO news DEFAULT VALUES');
+    push @{ $received{$_} }, $cluster->consume($primary, $_, 'news') for qw(marked plain);
+    return $cluster->sql($primary, 'INSERT INTO news DEFAULT VALUES');
+}
+
+sub update {
+    my ($name) = @_;
+    $cluster->stop($name);
+    $cluster->node($name)->{command} = [ "$bindir{new}/postgres", '-D', $cluster->data($name) ];
+    $cluster->start($name);
+    return $cluster->settled_primary;
+}
+
+for my $standby (qw(paris rome)) {
+    write_and_consume('london');
+    is(update($standby), 'london', "$standby runs this tree");
+    $cluster->wait_slots('marked plain', $standby);
+}
+write_and_consume('london');
+my $primary = update('london');
+is($cluster->logical_slots($primary), 'marked plain', "$primary has both slots");
+write_and_consume($primary);
+
+$cluster->wait_copies($primary, 'marked plain');
+$cluster->switch_over($primary, 'london');
+$cluster->wait_primary('london');
+push @{ $received{$_} }, $cluster->consume('london', $_, 'news') for qw(marked plain);
+my $rows = $cluster->sql('london', q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM news});
+safety(is(join(' ', uniq @{ $received{$_} }), $rows, "the consumer of $_ has each row")) for qw(marked plain);
+$cluster->wait_health('london', 'slots_lost', '0|', 'no slot counts as lost');
+done_testing();
