@@ -177,6 +177,21 @@ groups:
           summary: "Something on {{ $labels.name }} has held back vacuum for {{ $value | humanize }} transactions"
           description: "ha_health names the session, prepared transaction or slot."
 
+      - alert: PgHaSlotsAtRisk
+        expr: pg_ha_slots_at_risk > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover of {{ $labels.name }} may lose {{ $value }} of its replication slots"
+          description: "ha_health names the slots, and ha_slots names the standbys that lack them."
+
+      - alert: PgHaSlotsLost
+        expr: pg_ha_slots_lost > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.name }} lacks {{ $value }} of a former primary's replication slots"
+          description: "ha_health names the slots. Their consumers receive no changes."
+
       - alert: PgHaConnectionsRunOut
         expr: pg_ha_connections_used_ratio >= 0.9
         for: 1m

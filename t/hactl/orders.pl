@@ -11,9 +11,10 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
 use PgHaSession;
+use PgHaSlotScenes;
 use Test::More;
 
-my $cluster = PgHaCluster->new(limit => 600, settings => 'wal_level = logical');
+my $cluster = PgHaSlotScenes->new(limit => 600);
 my $ctl = PgHaCtl->new($cluster);
 my ($all, $dir) = ($ctl->conninfo, $cluster->dir);
 
@@ -211,12 +212,13 @@ SKIP: {
     like($said, qr{^$primary \(primary\): nothing to do$}m, 'with those that need it');
     is($cluster->wait_whole, $primary, 'the primary stays');
 
-    # -- a logical slot
+    # -- a logical slot that no standby has
+    my @full = PgHaSlotScenes::copies_slots() ? map { $cluster->fill_slots($_) } @others : ();
     $cluster->sql($primary, q{SELECT pg_create_logical_replication_slot('feed', 'test_decoding')});
     needs_restart($primary, q{shared_buffers = '17MB'});
-    $ctl->says(0, qr{^  logical replication slots that would be lost: feed$}m, 'a dry run of a switchover names the slots that would be lost',
+    $ctl->says(0, qr{^  replication slots that would be lost: feed$}m, 'a dry run of a switchover names the slots that would be lost',
         qw(switchover --dry-run -d), $all);
-    restart_rolling(0, qr{^$primary \(primary\): restart.*\n  logical .* lost with the switchover: feed$}m, '... and so does one of a rolling restart', '--dry-run');
+    restart_rolling(0, qr{^$primary \(primary\): restart.*\n  replication slots .* lost with the switchover: feed$}m, '... and so does one of a rolling restart', '--dry-run');
     $cluster->sql($primary, $_) for 'CREATE UNLOGGED TABLE "cart items" (id int)', 'CREATE DATABASE closed ALLOW_CONNECTIONS false';
     my $emptied = qr{empties the unlogged tables \(postgres: public\."cart items"\)};
     $ctl->comes_to_say(0, $emptied, "the dry run of $_->[0] names the unlogged tables", @$_, '--dry-run', '-d', $all) for ['switchover'], [qw(restart --rolling)];
@@ -231,6 +233,7 @@ SKIP: {
     $ctl->comes_to_say(0, qr{^elections go on$}, '... resume', 'resume', '-d', $all);
     is($cluster->sql($primary, q{SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical'}), 'feed', '... and the slot is there');
     $cluster->sql($primary, q{SELECT pg_drop_replication_slot('feed')});
+    $_->end for @full;
     is($cluster->wait_whole, $primary, 'the primary stays');
 }
 

@@ -74,28 +74,42 @@ my %output = follow('Migrating from Patroni', 'db1', '--now patroni ' => sub {
 });
 my ($dry_run) = $output{db1} =~ /\A(.*would make this server the primary)/s;
 like($dry_run, $_, "the dry run says $_") for qr/min_sync_standbys = 1/, qr/http_port = 8008/,
-    qr/commits do not wait meanwhile/, qr/will lose these logical replication slots: reader/;
+    qr/commits do not wait meanwhile/;
+my $copies_slots = $major >= 17;
+is($dry_run =~ /will lose these (?:logical )?replication slots: reader/ ? 1 : 0, $copies_slots ? 0 : 1,
+    '... and warns of the logical slot if a failover loses it');
 unlike(join('', values %output), qr/rep-pass/, "no password of Patroni's file is printed");
-$site->wait_for('db2', 'pg_hactl status', qr/\Ahealthy: primary db1.*may lose these [^:]*: reader/s, 'it is healthy');
+if (!$copies_slots) {
+    $site->wait_for('db2', 'pg_hactl status', qr/\Adegraded: .*may lose these [^:]*: reader/s, 'it is at risk');
+    $site->type('db1', PgHaManual::code_of('docs/replication-slots.md', 'Logical slots that do not fail over',
+        qr/ignored_checks/));
+}
+$site->wait_for('db2', 'pg_hactl status', qr/\Ahealthy: primary db1(?!.*may lose)/s, 'it is healthy');
 is($site->sql($_, 'SHOW pg_ha.min_sync_standbys'), 1, "$_ is strict") for @servers;
 is($site->sql('db3', 'SHOW pg_ha.failover_priority'), 0, 'the tagged standby is the last successor');
 like($site->type('db3', 'curl -s db3:8008/patroni'), qr/^(?=.*"rack": ?"b")(?=.*"scope": ?"$major-main")/s,
     'the scope and the custom tags are kept');
 is($site->type('db4', "curl -s -o /dev/null -w '%{http_code}' $_->[0]:8008/replica"), $_->[1], "$_->[0]: /replica")
     for [ db2 => 200 ], [ db3 => 503 ];
-$site->wait_for($_, slots_on(q{ WHERE slot_name !~ '^pg_ha_'}), $_ eq 'db1' ? qr/[|]reader$/ : qr/[|]$/,
+my %has_reader = (db1 => 1, db2 => $copies_slots);
+$site->wait_for($_, slots_on(q{ WHERE slot_name !~ '^pg_ha_'}), $has_reader{$_} ? qr/[|]reader$/ : qr/[|]$/,
     "$_ has no slot of Patroni") for @servers;
 $site->stop_writers;
 $site->wait_for('db4', $site->psql('SELECT count(*) FROM ledger'),
     qr/^${\ $site->sql('db1', 'SELECT count(*) FROM ledger')}$/, 'the subscriber has as many rows as the primary');
 is($site->missing_rows('db4'), 0, '... with each acknowledged one');
 $site->start_writers;
-like($site->type('db1', 'pg_hactl drill', 1), qr/would be lost.*reader/, 'a drill does not destroy its slot');
+like($site->type('db1', 'pg_hactl drill', 1), qr/would be lost.*reader/, 'a drill does not destroy its slot')
+    if !$copies_slots;
 $site->sql('db4', 'ALTER SUBSCRIPTION reader DISABLE');    # Patroni's strict mode would count it as a standby
 
 # -- a failover
 
 $site->type('db1', "systemctl kill -s KILL postgresql\@$major-main");
+if (!$copies_slots) {
+    $site->wait_for('db2', $site->psql(q{SELECT problem FROM ha_health}), qr/lost.*reader/, 'the loss is reported');
+    $site->sql('db2', q{SELECT ha_forget_slot('reader')});
+}
 $site->wait_for('db3', 'pg_hactl status', qr/\Ahealthy: primary db2/, 'the standby without tags takes over');
 all_write('after a failover');
 $site->type('db2', 'sudo -u postgres pgbackrest --stanza=main check');

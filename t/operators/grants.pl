@@ -16,7 +16,7 @@ my %for_applications = map { $_ => 1 } qw(ha_is_primary ha_primary ha_transactio
     ha_second_backup_status ha_second_backup_runs ha_restart_status);
 my %for_operators = map { $_ => 1 } qw(ha_switchover ha_request_switchover ha_switchover_check ha_failover
     ha_failover_check ha_pause ha_resume ha_remove_member ha_fence ha_unfence ha_set ha_set_voter ha_drill_table
-    ha_rejoin ha_restart);
+    ha_rejoin ha_restart ha_forget_slot);
 
 my $cluster = PgHaCluster->new;
 $cluster->start_first;

@@ -16,6 +16,7 @@ $cluster->start_all;
 $cluster->sql('london', 'CREATE TABLE news (id int)');
 my $ctl = PgHaCtl->new($cluster);
 my @status = ('status', '-d', $ctl->conninfo);
+my $accepting = 'SET pg_ha.refuse_slot_loss = off; SET pg_ha.slot_copy_timeout = 0;';
 
 sub with_copies {
     my ($name, $code) = @_;
@@ -119,8 +120,7 @@ with_copies 'the last copy brings a slot back' => sub {
     $cluster->wait_slots('feed', $keeper);
     wait_lacking($old, $lacking);
     $cluster->sql($old, 'INSERT INTO news VALUES (1)');
-    $cluster->sql($old, "SET pg_ha.refuse_slot_loss = off; SET pg_ha.slot_copy_timeout = 0;"
-        . " SELECT ha_switchover('$lacking')", 90);
+    $cluster->sql($old, "$accepting SELECT ha_switchover('$lacking')", 90);
     $cluster->wait_primary($lacking);
     $full->end;
     $cluster->wait_health($lacking, 'slots_lost', qr/^1[|].*feed/, 'the new primary lacks the slot');
@@ -144,7 +144,7 @@ with_copies 'the copy of a lost slot does not fill the disk' => sub {
     my $old = $cluster->settled_primary;
     my @full = map { $cluster->fill_slots($_) } $cluster->standbys_of($old);
     $cluster->create_slots($old, 'feed');
-    $cluster->sql($old, 'SET pg_ha.refuse_slot_loss = off; SET pg_ha.slot_copy_timeout = 0; SELECT ha_switchover()', 90);
+    $cluster->sql($old, "$accepting SELECT ha_switchover()", 90);
     my $new = $cluster->wait_primary($cluster->standbys_of($old));
     $_->end for @full;
     $cluster->settled_primary;
@@ -152,7 +152,7 @@ with_copies 'the copy of a lost slot does not fill the disk' => sub {
     $cluster->reload_with($old, 'pg_ha.retention_size' => q{'2MB'});
     $cluster->sql($new, $_) for ('INSERT INTO news VALUES (0)', 'SELECT pg_switch_wal()') x 5;
     $cluster->wait_slots('', $old);
-    $cluster->poll($old, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'drops logical replication slot feed %WAL%'},
+    $cluster->poll($old, q{SELECT count(*) FROM ha_events WHERE reason ~ 'drops .* slot feed .*WAL'},
         1, 'an event says why it is dropped');
     $cluster->wait_health($new, 'slots_lost', qr/^1[|].*feed/, 'the slot still counts as lost');
 };

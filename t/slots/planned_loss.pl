@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCtl;
+use PgHaShortForm qw(end_short_form);
 use PgHaSlotScenes;
 use Test::More;
 
@@ -70,6 +71,7 @@ subtest 'from SQL' => sub {
         qr/\AWARNING: +HA013: .*: $slot$(?!.*ERROR)/ms, 'with the setting, it only names the slot');
     moves_without_slot();
 };
+end_short_form();
 
 subtest 'on a terminal' => sub {
     next_case();
