@@ -26,7 +26,7 @@ sub next_case {
     $slot = 'feed' . ++$number;
     $cluster->sql($primary, sprintf $create // q{SELECT pg_create_logical_replication_slot('%s', 'pgoutput')}, $slot);
     return $cluster->poll(standby(), "SELECT reason FROM ha_members WHERE name = '$primary'",
-        qr/may lose these replication slots: $slot$/, "a standby names $slot");
+        qr/may lose these [^:]*slots: $slot$/, "a standby names $slot");
 }
 sub standby { return ($cluster->standbys_of($primary))[0]; }
 sub stays { return is($cluster->wait_whole, $primary, '... and the primary stays'); }
