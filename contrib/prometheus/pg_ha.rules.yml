@@ -177,20 +177,20 @@ groups:
           summary: "Something on {{ $labels.name }} has held back vacuum for {{ $value | humanize }} transactions"
           description: "ha_health names the session, prepared transaction or slot."
 
-      - alert: PgHaSlotsAtRisk
-        expr: pg_ha_slots_at_risk > 0
+      - alert: PgHaSlotAtRisk
+        expr: pg_ha_slot_at_risk == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A failover of {{ $labels.name }} may lose {{ $value }} of its replication slots"
-          description: "ha_health names the slots, and ha_slots names the standbys that lack them."
+          summary: "A failover of {{ $labels.name }} may lose the replication slot {{ $labels.slot }}"
+          description: "ha_slots names the standbys that lack it."
 
-      - alert: PgHaSlotsLost
-        expr: pg_ha_slots_lost > 0
+      - alert: PgHaSlotLost
+        expr: pg_ha_slot_lost == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.name }} lacks {{ $value }} of a former primary's replication slots"
-          description: "ha_health names the slots. Their consumers receive no changes."
+          summary: "The replication slot {{ $labels.slot }} was lost with a former primary"
+          description: "Its consumer receives no changes. ha_health on {{ $labels.name }} says what to do."
 
       - alert: PgHaConnectionsRunOut
         expr: pg_ha_connections_used_ratio >= 0.9

@@ -41,8 +41,6 @@ tests:
       - {series: 'pg_ha_wal_disk_free_ratio{scope="c",name="a"}', values: '0.4x120'}
       - {series: 'pg_ha_archive_failure_seconds{scope="c",name="a"}', values: '10x120'}
       - {series: 'pg_ha_vacuum_held_transactions{scope="c",name="a"}', values: '5000x120'}
-      - {series: 'pg_ha_slots_at_risk{scope="c",name="b"}', values: '0x120'}
-      - {series: 'pg_ha_slots_lost{scope="c",name="b"}', values: '0x120'}
       - {series: 'pg_ha_connections_used_ratio{scope="c",name="a"}', values: '0.5x120'}
       - {series: 'pg_ha_pool_starvation_seconds{scope="c",name="a"}', values: '1x120'}
       - {series: 'pg_ha_clock_offset_seconds{scope="c",name="a"}', values: '0.002x120'}
@@ -238,25 +236,25 @@ tests:
   - name: a slot is at risk for a minute, then for longer, and is then lost
     interval: 1m
     input_series:
-      - {series: 'pg_ha_slots_at_risk{scope="c",name="a"}', values: '0 1 0 0 2x8 stale'}
-      - {series: 'pg_ha_slots_lost{scope="c",name="b"}', values: '_x13 2 2 0'}
+      - {series: 'pg_ha_slot_at_risk{scope="c",name="a",slot="s"}', values: '_ 1 stale _ 1x8 stale'}
+      - {series: 'pg_ha_slot_lost{scope="c",name="b",slot="s"}', values: '_x13 1 1 stale'}
     alert_rule_test:
-      - {eval_time: 90s, alertname: PgHaSlotsAtRisk}
+      - {eval_time: 90s, alertname: PgHaSlotAtRisk}
       - eval_time: 10m
-        alertname: PgHaSlotsAtRisk
+        alertname: PgHaSlotAtRisk
         exp_alerts:
-          - exp_labels: {severity: warning, scope: c, name: a}
+          - exp_labels: {severity: warning, scope: c, name: a, slot: s}
             exp_annotations:
-              summary: A failover of a may lose 2 of its replication slots
-              description: ha_health names the slots, and ha_slots names the standbys that lack them.
+              summary: A failover of a may lose the replication slot s
+              description: ha_slots names the standbys that lack it.
       - eval_time: 13m
-        alertname: PgHaSlotsLost
+        alertname: PgHaSlotLost
         exp_alerts:
-          - exp_labels: {severity: critical, scope: c, name: b}
+          - exp_labels: {severity: critical, scope: c, name: b, slot: s}
             exp_annotations:
-              summary: b lacks 2 of a former primary's replication slots
-              description: ha_health names the slots. Their consumers receive no changes.
-      - {eval_time: 16m, alertname: PgHaSlotsLost}
+              summary: The replication slot s was lost with a former primary
+              description: Its consumer receives no changes. ha_health on b says what to do.
+      - {eval_time: 16m, alertname: PgHaSlotLost}
 
   - name: the WAL disk of a standby stalls
     interval: 15s

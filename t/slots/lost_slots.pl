@@ -7,11 +7,12 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCtl;
+use PgHaHttp;
 use PgHaSafety;
 use PgHaSlotScenes;
 use Test::More;
 
-my $cluster = PgHaSlotScenes->new(limit => 600);
+my $cluster = PgHaSlotScenes->new(limit => 600, http => 1);
 $cluster->start_all;
 $cluster->sql('london', 'CREATE TABLE news (id int)');
 my $ctl = PgHaCtl->new($cluster);
@@ -31,6 +32,16 @@ sub fail_over {
     return $cluster->wait_primary($cluster->standbys_of($old));
 }
 
+# The alerts take the names from these metrics.
+sub wait_metric {
+    my ($name, $metric, $slots) = @_;
+    $cluster->until_true(60, "$metric names: $slots", sub {
+        my $metrics = (PgHaHttp::ask($cluster, $name, '/metrics'))[1];
+        return join(' ', $metrics =~ /^$metric\{.*slot="(\w+)".*\} 1$/mg) eq $slots;
+    });
+    return pass("$metric names: $slots");
+}
+
 sub wait_lacking {
     my ($name, $lacking) = @_;
     return $cluster->poll($name, q{SELECT string_agg(name, ' ' ORDER BY name) FROM ha_fitness}
@@ -45,8 +56,10 @@ subtest 'before and after a loss' => sub {
     $cluster->wait_health($first, 'slots_at_risk', '2|', 'a risk that has just begun is no problem');
     $cluster->wait_health($first, 'slots_at_risk', qr/^2[|].*alpha, beta/, '... but one that lasts');
     $ctl->comes_to_say(1, qr/\Adegraded.*alpha, beta/s, 'the status says so beforehand', @status);
+    wait_metric($first, 'pg_ha_slot_at_risk', 'alpha beta');
     $cluster->reload_with($first, 'pg_ha.ignored_checks' => 'slots_at_risk');
-    $cluster->wait_health($first, 'slots_at_risk', qr/^\d+[|]$/, 'pg_ha.ignored_checks accepts the risk');
+    $cluster->wait_health($first, 'slots_at_risk', '0|', 'pg_ha.ignored_checks accepts the risk');
+    wait_metric($first, 'pg_ha_slot_at_risk', '');
     $ctl->comes_to_say(0, qr/\Ahealthy(?!.*alpha)/s, '... in the status too', @status);
     like(($cluster->try_sql($first, 'SET pg_ha.slot_copy_timeout = 0; SELECT ha_switchover()'))[2],
         qr/ERROR: +HA013: .*: alpha, beta$/m, '... but a switchover still refuses');
@@ -54,6 +67,7 @@ subtest 'before and after a loss' => sub {
     my $second = fail_over($first);
     $_->end for @full;
     $cluster->wait_health($second, 'slots_lost', qr/^2[|].*alpha, beta/, 'the next primary names the lost slots');
+    wait_metric($second, 'pg_ha_slot_lost', 'alpha beta');
     # With its slots, the first primary would bring them back in a later election.
     $cluster->must_run('rm', '-r', $cluster->data($first) . "/pg_replslot/$_") for qw(alpha beta);
     $cluster->write_node_settings($first);
@@ -75,6 +89,7 @@ subtest 'before and after a loss' => sub {
         '... and so cannot be forgotten');
     $cluster->sql($fourth, q{SELECT ha_forget_slot('beta')});
     $cluster->wait_health($fourth, 'slots_lost', '0|', 'an operator forgets the other');
+    wait_metric($fourth, 'pg_ha_slot_lost', '');
 
     # The member that was away still remembers both.
     $cluster->start($third);

@@ -11,7 +11,7 @@ use PgHaShortForm qw(end_short_form);
 use PgHaSlotScenes;
 use Test::More;
 
-my $cluster = PgHaSlotScenes->new(settings => "pg_ha.slot_copy_timeout = 0\nwal_keep_size = 0\n");
+my $cluster = PgHaSlotScenes->new(settings => "pg_ha.slot_copy_timeout = 0\n");
 $cluster->start_all;
 my $ctl = PgHaCtl->new($cluster);
 my @all = ('-d', $ctl->conninfo);
@@ -83,21 +83,42 @@ subtest 'on a terminal' => sub {
 
 subtest 'in a script' => sub {
     next_case();
-    $ctl->says(1, qr/slots: $slot\n.*--accept-slot-loss/s, 'a switchover refuses', 'switchover', @all);
+    my $refusal = qr/slots[^:]*: $slot\n.*--accept-slot-loss/s;
+    my $file = $cluster->dir . '/killed';
+    $ctl->says(1, $refusal, 'a switchover refuses', 'switchover', @all);
+    $ctl->says(1, $refusal, 'so does leave, even with --yes', qw(leave --yes -D), $cluster->data($primary));
+    $ctl->says(1, $refusal, 'so does a drill', qw(drill --kill), "touch $file", @all);
+    ok(!-e $file, '... before it runs the command');
+    like(refusal_of($primary, 'SELECT ha_restart()'), qr/ERROR: +HA013: .*: $slot$/m, 'so does ha_restart()');
     stays();
-    $ctl->says(0, qr/WARNING: .*slots: $slot$/m, '... unless the loss is accepted', qw(switchover --accept-slot-loss),
-        @all);
+    $ctl->says(0, qr/WARNING: .*slots: $slot$/m, 'the loss can be accepted', qw(switchover --accept-slot-loss), @all);
     moves_without_slot();
 };
 
-subtest 'a drill' => sub {
+subtest 'a primary that should give up its role' => sub {
     next_case();
-    my $file = $cluster->dir . '/killed';
-    $ctl->says(1, qr/would be lost.*: $slot\n.*--accept-slot-loss/s, 'it refuses', qw(drill --kill), "touch $file",
-        @all);
-    ok(!-e $file, '... before it runs the command');
-    $ctl->says(0, qr/passed.*slots: $slot$/ms, 'it may lose the slot, and says so', qw(drill --accept-slot-loss), @all);
+    my %lowest = ('pg_ha.failover_priority' => 0);
+    $cluster->reload_with($primary, %lowest);
+    $cluster->poll($primary, 'SELECT reason FROM ha_members WHERE is_self',
+        qr/stays the primary, because a switchover would lose replication slots/, 'priority 0 does not lose the slot');
+    stays();
+    $cluster->reload_with($primary, %lowest, 'pg_ha.refuse_slot_loss' => 'off');
     moves_without_slot();
+    $cluster->reload_with($primary);
+};
+
+# The drill switches back to the former primary, which from PostgreSQL 17 on has kept its slot as a copy.
+subtest 'a drill that may lose the slot' => sub {
+    next_case();
+    $ctl->says(0, qr/passed.*slots: $slot$/ms, 'it passes, and says so', qw(drill --accept-slot-loss), @all);
+    $_->end for splice @full;
+    stays();
+    if (PgHaSlotScenes::copies_slots()) {
+        is($cluster->logical_slots($primary), $slot, 'the slot is back');
+        $cluster->drop_slots($primary, $slot);
+    } else {
+        $cluster->wait_slots('', $primary);
+    }
 };
 
 subtest 'a physical slot that is abandoned' => sub {
@@ -110,7 +131,7 @@ subtest 'a physical slot that is abandoned' => sub {
 
 subtest 'an invalidated and a temporary slot' => sub {
     next_case();
-    $cluster->reload_with($primary, max_slot_wal_keep_size => q{'4MB'});
+    $cluster->reload_with($primary, max_slot_wal_keep_size => q{'4MB'}, wal_keep_size => 0);
     $cluster->until_true(60, "PostgreSQL has invalidated $slot", sub {
         $cluster->sql($primary, $_) for 'SELECT txid_current()', 'SELECT pg_switch_wal()';
         $cluster->wait_replayed($primary, $cluster->standbys_of($primary));

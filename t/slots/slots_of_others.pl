@@ -137,7 +137,7 @@ $cluster->wait_health('rome', 'slots_at_risk', $copies ? '0|' : qr/^81[|]/, 'ha_
 $cluster->settled_primary;
 $cluster->kill_everything('rome');
 my $next = $cluster->wait_primary(qw(london paris));
-$cluster->poll($next, $many, $copies ? 120 : 40, 'the next primary has the copied slots');
+$cluster->poll($next, $many =~ s/ha_slots/pg_replication_slots/r, $copies ? 120 : 40, "$next has the copied slots");
 $cluster->wait_health($next, 'slots_lost', $copies ? '0|' : qr/^82[|]/, '... and counts the others');
 if ($copies) {
     $cluster->sql('outside', 'ALTER SUBSCRIPTION reader DISABLE');
