@@ -37,8 +37,10 @@ sub moves {
     return $new;
 }
 
-sub moves_without_slot {
-    my $new = moves();
+sub moves_without_slot { return reports_loss(moves()); }
+
+sub reports_loss {
+    my ($new) = @_;
     $cluster->wait_health($new, 'slots_lost', qr/^1[|].*\b$slot\b/, "... and $new reports the loss");
     return $cluster->sql($new, "SELECT ha_forget_slot('$slot')");
 }
@@ -117,7 +119,7 @@ subtest 'a drill that may lose the slot' => sub {
         is($cluster->logical_slots($primary), $slot, 'the slot is back');
         $cluster->drop_slots($primary, $slot);
     } else {
-        $cluster->wait_slots('', $primary);
+        reports_loss($primary);
     }
 };
 
