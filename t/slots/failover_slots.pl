@@ -47,6 +47,7 @@ subtest 'a subscription through a clean restart' => sub {
     my $old = $cluster->settled_primary;
     subscribe($old);
     reaches_subscriber($old, 1, 'the subscription works');
+    $cluster->wait_slots('reader', $cluster->standbys_of($old));
     $cluster->stop($old);
     my $new = next_primary($old);
     $cluster->start($old);
@@ -90,8 +91,11 @@ subtest 'no row that the standbys lack' => sub {
     $cluster->wait_received('fresh', 'news', 2);
     $session->end;
     kill 'TERM', $consumer;
+    $cluster->wait_slots('fresh polled reader', $there);
     $cluster->drop_slots($old, qw(polled fresh));
     $cluster->wait_slots('reader', $there);
+    $cluster->until_true(60, "$there knows that they were dropped",
+        sub { PgHaCluster::read_file($cluster->state_directory($there) . '/slots') eq "reader\n" });
 
     $cluster->hold_stream($old, $there);
     $cluster->sql($old, 'SET synchronous_commit = local; INSERT INTO news VALUES (3)');
@@ -170,15 +174,19 @@ subtest 'a slot without a consumer on a busy primary' => sub {
     $first->ask('BEGIN; INSERT INTO shapes VALUES (-1)');
     $_->end for @full;
     $cluster->wait_copies($old, 'idle');
+    my $shapes = sub {
+        my $changes = $cluster->sql($_[0], q{SELECT data FROM pg_logical_slot_peek_changes('idle', NULL, NULL)});
+        return [ $changes =~ /^table public[.]shapes: INSERT: id\[integer\]:(.*)/mg ];
+    };
+    my @expected = (2, q{3 color[text]:'red'}, 4);
+    is_deeply($shapes->($old), \@expected, "control: $old decodes each change with the columns of its time");
 
     $cluster->kill_everything($old);
     $_->end for $first, $second;
     my $new = next_primary($old);
     $cluster->ledger->stop;
     $cluster->sql($new, 'INSERT INTO shapes VALUES (5)');
-    my $changes = $cluster->sql($new, q{SELECT data FROM pg_logical_slot_get_changes('idle', NULL, NULL)});
-    safety(is_deeply([ $changes =~ /^table public[.]shapes: INSERT: id\[integer\]:(.*)/mg ],
-        [ 2, q{3 color[text]:'red'}, 4, 5 ], "$new decodes each change with the columns of its time"));
+    safety(is_deeply($shapes->($new), [ @expected, 5 ], "so does $new"));
     $cluster->start($old);
     $cluster->settled_primary;
     $cluster->wait_copies($new, 'idle');

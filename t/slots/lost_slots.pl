@@ -60,7 +60,8 @@ subtest 'before and after a loss' => sub {
     $cluster->reload_with($first, 'pg_ha.ignored_checks' => 'slots_at_risk');
     $cluster->wait_health($first, 'slots_at_risk', '0|', 'pg_ha.ignored_checks accepts the risk');
     wait_metric($first, 'pg_ha_slot_at_risk', '');
-    $ctl->comes_to_say(0, qr/\Ahealthy(?!.*alpha)/s, '... in the status too', @status);
+    my @verdict = @full ? (1, qr/\Adegraded(?!.*alpha).*lacks_slots/s) : (0, qr/\Ahealthy(?!.*alpha)/s);
+    $ctl->comes_to_say(@verdict, "... in the status too, except for a standby's defect", @status);
     like(($cluster->try_sql($first, 'SET pg_ha.slot_copy_timeout = 0; SELECT ha_switchover()'))[2],
         qr/ERROR: +HA013: .*: alpha, beta$/m, '... but a switchover still refuses');
 
