@@ -149,7 +149,8 @@ subtest 'a switchover repeats no change' => sub {
 };
 
 # Decoding from the slot's restart_lsn needs the slot's snapshot, because a transaction was open there. It also needs
-# catalog rows that VACUUM FULL has moved.
+# catalog rows that VACUUM FULL has moved. A session on a standby has taken those rows for removable before the copy
+# existed, and must not prune them after the promotion.
 subtest 'a slot without a consumer on a busy primary' => sub {
     my $old = $cluster->settled_primary;
     my @full = map { $cluster->fill_slots($_) } $cluster->standbys_of($old);
@@ -172,6 +173,9 @@ subtest 'a slot without a consumer on a busy primary' => sub {
     $cluster->sql($old, $_) for 'VACUUM FULL pg_class', 'VACUUM FULL pg_attribute', 'ALTER TABLE shapes DROP color',
         'INSERT INTO shapes VALUES (4)';
     $first->ask('BEGIN; INSERT INTO shapes VALUES (-1)');
+    $cluster->wait_replayed($old, $cluster->standbys_of($old));
+    my %reader = map { $_ => $cluster->session($_) } $cluster->standbys_of($old);
+    $_->ask(q{SELECT relname FROM pg_class WHERE oid IN ('pg_class'::regclass, 'shapes'::regclass)}) for values %reader;
     $_->end for @full;
     $cluster->wait_copies($old, 'idle');
     my $shapes = sub {
@@ -185,6 +189,9 @@ subtest 'a slot without a consumer on a busy primary' => sub {
     $_->end for $first, $second;
     my $new = next_primary($old);
     $cluster->ledger->stop;
+    is($reader{$new}->ask('SELECT count(*) > 0 FROM pg_class UNION SELECT count(*) > 0 FROM pg_attribute'), 't',
+        'a session that is older than the copy reads the catalogs');
+    $_->end for values %reader;
     $cluster->sql($new, 'INSERT INTO shapes VALUES (5)');
     safety(is_deeply($shapes->($new), [ @expected, 5 ], "so does $new"));
     $cluster->start($old);
