@@ -47,8 +47,8 @@ constexpr uint64 idle_round_ns = UINT64CONST(2000000000), problem_after_ns = UIN
 // A switchover's drain would hold a query of the view pg_replication_slots. An empty parameter selects all slots.
 constexpr char slots_query[] =
     "SELECT slot_name, plugin, datoid, two_phase, catalog_xmin, restart_lsn - '0/0', confirmed_flush_lsn - '0/0' "
-    "FROM pg_get_replication_slots() WHERE $1 IN ('', slot_name) AND NOT temporary AND invalidation_reason IS NULL "
-    "AND confirmed_flush_lsn IS NOT NULL";
+    "FROM pg_get_replication_slots() WHERE $1::text IN ('', slot_name::text) AND NOT temporary "
+    "AND invalidation_reason IS NULL AND confirmed_flush_lsn IS NOT NULL";
 
 // The state file of a slot has this many bytes before its SlotData.
 constexpr std::size_t state_header_bytes = 16;
@@ -77,6 +77,14 @@ private:
 };
 
 XLogSegNo segment_of(XLogRecPtr lsn) { return lsn / static_cast<uint64>(wal_segment_size); }
+
+XLogRecPtr end_of_received_wal() {
+    return std::max(GetWalRcvFlushRecPtr(nullptr, nullptr), GetXLogReplayRecPtr(nullptr));
+}
+
+bool has_wal_from(XLogRecPtr lsn) {
+    return segment_of(lsn) > XLogGetLastRemovedSegno() && segment_of(lsn) >= first_segment_in_directory();
+}
 
 bool is_usable(const UserSlot &copy) {
     return !is_invalidated(copy.data) && segment_of(copy.data.restart_lsn) > XLogGetLastRemovedSegno();
@@ -122,6 +130,7 @@ class Copier {
 public:
     // Returns why a slot has no copy, or an empty text.
     std::string copy_all(const HeardSlots &heard) {
+        const XLogRecPtr began_at = end_of_received_wal();
         std::vector<SlotData> slots = read_slots_of_primary("");
         drop_obsolete(slots, heard);
         std::string problem;
@@ -138,6 +147,7 @@ public:
                 ReplicationSlotsComputeRequiredLSN();
             });
         pg_atomic_write_u32(&shared->slot_exchange.digest, digest);
+        pg_atomic_write_u64(&shared->slot_exchange.copied_at, began_at);
         return problem;
     }
 
@@ -182,8 +192,7 @@ private:
     }
 
     std::string copy_one(SlotData &slot) {
-        for (const uint64 since = boot_now_ns();
-             std::max(GetWalRcvFlushRecPtr(nullptr, nullptr), GetXLogReplayRecPtr(nullptr)) < slot.confirmed_flush;)
+        for (const uint64 since = boot_now_ns(); end_of_received_wal() < slot.confirmed_flush;)
             primary_.wait(since);
         const std::vector<UserSlot> here = user_slots();
         const auto copy = std::ranges::find(here, std::string_view(NameStr(slot.name)), &UserSlot::name);
@@ -191,25 +200,30 @@ private:
             return create(slot);
         if (!is_copy(copy->data))
             return "this standby has a slot of its own with that name";
-        if (copy->data.database == slot.database && strcmp(NameStr(copy->data.plugin), NameStr(slot.plugin)) == 0) {
-            move(copy->data, slot);
+        const SlotData &own = copy->data;
+        const bool is_alike = own.database == slot.database && strcmp(NameStr(own.plugin), NameStr(slot.plugin)) == 0;
+        if (is_alike && slot.restart_lsn >= own.restart_lsn &&
+            TransactionIdFollowsOrEquals(slot.catalog_xmin, own.catalog_xmin)) {
+            move(own, slot);
             return "";
         }
-        drop_copy(*copy, "the primary has another slot with that name");
+        // A new primary may have had an older copy than this server. The consumer has confirmed the later position too.
+        if (is_alike && !has_wal_from(slot.restart_lsn))
+            return "";
+        drop_copy(*copy, "the primary has an older copy, or another slot with that name");
         return create(slot);
     }
 
     std::string create(SlotData &slot) {
         const DatabaseLock lock(slot.database);
-        const auto has_wal = [&slot] { return segment_of(slot.restart_lsn) > XLogGetLastRemovedSegno(); };
-        if (!has_wal() || segment_of(slot.restart_lsn) < first_segment_in_directory())
+        if (!has_wal_from(slot.restart_lsn))
             return "its consumer still needs WAL that this standby lacks";
         if (const Failure refusal = run_cpp([&slot] { guarded([&slot] { begin_copy(slot); }); }); refusal.failed)
             return refusal.text;
-        const QueryResult mappings = primary_.ask("SELECT $1 || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
+        const QueryResult mappings = primary_.ask("SELECT $1::text || pg_ls_dir($1, true, false)", "pg_logical/mappings/");
         for (int row = 0; row < PQntuples(mappings.get()); row++)
             fetch(PQgetvalue(mappings.get(), row, 0));
-        if (!complete(slot) || !has_wal())
+        if (!complete(slot) || !has_wal_from(slot.restart_lsn))
             return "it moves too quickly";
         guarded([&slot] {
             MyReplicationSlot->data.two_phase_at = slot.two_phase_at;
@@ -219,10 +233,7 @@ private:
         return "";
     }
 
-    // A new primary may have an older copy than this server. The consumer has confirmed the later position too.
     void move(const SlotData &copy, SlotData &slot) {
-        if (slot.restart_lsn < copy.restart_lsn || TransactionIdPrecedes(slot.catalog_xmin, copy.catalog_xmin))
-            return;
         slot.two_phase_at = copy.two_phase_at;
         const bool needs_save = slot.restart_lsn != copy.restart_lsn || slot.catalog_xmin != copy.catalog_xmin ||
                                 slot.two_phase != copy.two_phase;
