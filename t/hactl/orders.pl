@@ -218,7 +218,8 @@ SKIP: {
     needs_restart($primary, q{shared_buffers = '17MB'});
     $ctl->says(0, qr{^  replication slots that would be lost: feed$}m, 'a dry run of a switchover names the slots that would be lost',
         qw(switchover --dry-run -d), $all);
-    restart_rolling(0, qr{^$primary \(primary\): restart.*\n  replication slots .* lost with the switchover: feed$}m, '... and so does one of a rolling restart', '--dry-run');
+    restart_rolling(0, qr{^$primary \(primary\): restart.*\n  replication slots .* lost with the switchover: feed$}m,
+        '... and so does one of a rolling restart', '--dry-run');
     $cluster->sql($primary, $_) for 'CREATE UNLOGGED TABLE "cart items" (id int)', 'CREATE DATABASE closed ALLOW_CONNECTIONS false';
     my $emptied = qr{empties the unlogged tables \(postgres: public\."cart items"\)};
     $ctl->comes_to_say(0, $emptied, "the dry run of $_->[0] names the unlogged tables", @$_, '--dry-run', '-d', $all) for ['switchover'], [qw(restart --rolling)];
