@@ -19,6 +19,7 @@ my @members = qw(london paris rome);
 my $cluster = PgHaSlotScenes->new(nodes => [ @members, 'outside' ], limit => 600);
 my $ctl = PgHaCtl->new($cluster);
 my $ids = q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM };
+my $copiers = q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_ha_slots'};
 $cluster->start_voters;
 $cluster->start_outside('outside');
 $cluster->sql($_, 'CREATE TABLE news (id int PRIMARY KEY)') for qw(london outside);
@@ -230,9 +231,23 @@ subtest 'a successor with an older copy than the third member' => sub {
     $cluster->wait_slots('', @members);
 };
 
+subtest 'a smart stop in maintenance mode' => sub {
+    my $primary = $cluster->settled_primary;
+    $cluster->create_slots($primary, 'feed');
+    $cluster->wait_copies($primary, 'feed');
+    $cluster->poll($primary, $copiers, 2, 'both standbys are connected for the slot');
+    $cluster->sql($primary, 'SELECT ha_pause()');
+    $cluster->stop($primary, 'smart');
+    $cluster->start($primary);
+    is($cluster->wait_primary(@members), $primary, 'their sessions do not prevent the stop');
+    $cluster->sql($primary, 'SELECT ha_resume()');
+    $cluster->wait_copies($primary, 'feed');
+    $cluster->drop_slots($primary, 'feed');
+    $cluster->wait_slots('', @members);
+};
+
 subtest 'a database with a slot is dropped' => sub {
     my $primary = $cluster->settled_primary;
-    my $copiers = q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_ha_slots'};
     $cluster->poll($primary, $copiers, 0, 'without logical slots, no standby connects for them');
     $cluster->sql($primary, 'CREATE DATABASE shop');
     $cluster->must_run("$cluster->{bindir}/pg_recvlogical", '-d', $cluster->uri($primary) =~ s{/postgres[?]}{/shop?}r,
