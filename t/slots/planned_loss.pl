@@ -70,7 +70,7 @@ subtest 'from SQL' => sub {
         'so does ha_request_switchover()');
     stays();
     like(refusal_of($primary, 'SET pg_ha.refuse_slot_loss = off; SELECT ha_switchover()'),
-        qr/\AWARNING: +HA013: .*: $slot$(?!.*ERROR)/ms, 'with the setting, it only names the slot');
+        qr/\A(?!.*ERROR).*^WARNING: +HA013: [^\n]*: $slot$/ms, 'with the setting, it only names the slot');
     moves_without_slot();
 };
 end_short_form();
