@@ -233,6 +233,29 @@ tests:
           - {labels: '{alertname="PgHaClocksApart"}', value: 1}
           - {labels: '{alertname="PgHaCertificateExpires"}', value: 1}
 
+  - name: a slot is at risk for a minute, then for longer, and is then lost
+    interval: 1m
+    input_series:
+      - {series: 'pg_ha_slot_at_risk{scope="c",name="a",slot="s"}', values: '_ 1 stale _ 1x8 stale'}
+      - {series: 'pg_ha_slot_lost{scope="c",name="b",slot="s"}', values: '_x13 1 1 stale'}
+    alert_rule_test:
+      - {eval_time: 90s, alertname: PgHaSlotAtRisk}
+      - eval_time: 10m
+        alertname: PgHaSlotAtRisk
+        exp_alerts:
+          - exp_labels: {severity: warning, scope: c, name: a, slot: s}
+            exp_annotations:
+              summary: A failover of a may lose the replication slot s
+              description: ha_slots names the standbys that lack it.
+      - eval_time: 13m
+        alertname: PgHaSlotLost
+        exp_alerts:
+          - exp_labels: {severity: critical, scope: c, name: b, slot: s}
+            exp_annotations:
+              summary: The replication slot s was lost with a former primary
+              description: Its consumer receives no changes. ha_health on b says what to do.
+      - {eval_time: 16m, alertname: PgHaSlotLost}
+
   - name: the WAL disk of a standby stalls
     interval: 15s
     input_series:
