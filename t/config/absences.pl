@@ -10,7 +10,7 @@ use PgHaConfig;
 use PgHaSession;
 use Test::More;
 
-my $cluster = PgHaConfig->new;
+my $cluster = PgHaConfig->new(files => ['rmgr_module.so']);
 $cluster->start_with_roles;
 my $primary = 'london';
 my $catching_up = qr/catching up with the cluster's configuration/;
@@ -123,6 +123,33 @@ $cluster->clone('rome', $primary);
 $cluster->launch('rome');
 is(first_answer('rome'), '8MB', 'a clone has the change before it admits a client');
 $cluster->wait_whole;
+
+# -- rome misses new rules, and a setting that does not work there
+my $library = $cluster->dir . '/gone.so';
+my $reasons = q{SELECT reasons FROM ha_fitness WHERE name = 'rome'};
+$cluster->must_run('cp', $cluster->dir . '/rmgr_module.so', $library);
+$cluster->sql($primary, 'CREATE ROLE revoked LOGIN');
+$cluster->stop('rome');
+change(qq{replace('work_mem = 9MB\nshared_preload_libraries = ''pg_ha, $library''', 'host all revoked all reject')});
+$cluster->poll($_, 'SHOW work_mem', '9MB', "$_ has applied the change") for qw(london paris);
+unlink $library;
+chmod 0500, $cluster->etc('rome');
+$cluster->start('rome');
+$cluster->poll($primary, $reasons, qr/logins_fail/, 'a member that cannot write its rules is a last resort', 30);
+like($cluster->as_role('rome', 'app', 'SELECT 1'), $catching_up, '... and admits no client');
+chmod 0700, $cluster->etc('rome');
+is(first_answer('rome'), '8MB', 'once it can, it admits clients with its former settings');
+like($cluster->as_role('rome', 'revoked', 'SELECT 1'), qr/pg_hba.conf rejects/, '... and the new rules');
+$cluster->poll($primary, $reasons, qr/\A(?!.*logins_fail)/, '... and loses the defect');
+$cluster->switch_over($primary, 'rome');
+$primary = $cluster->wait_primary('rome');
+is(first_answer('rome'), '8MB', 'it also admits clients as the primary');
+$cluster->wait_whole;
+$cluster->switch_over('rome', 'london');
+$primary = $cluster->wait_primary('london');
+$cluster->wait_whole;
+change(q{replace('work_mem = 8MB', '')});
+$cluster->wait_applied($primary);
 
 # -- a crash takes no setting back
 $cluster->power_off;

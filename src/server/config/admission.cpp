@@ -62,7 +62,10 @@ bool wait_for_current_rules() {
             SetLatch(worker);
         pause_ms(RecoveryInProgress() ? 10 : 2);
     }
-    return rules_are_current() && strcmp(config_status().stamp, loaded_stamp) == 0;
+    if (!rules_are_current())
+        return false;
+    const ConfigStatus status = config_status();
+    return strcmp(status.stamp, loaded_stamp) == 0 && PgReloadTime >= status.rules_written_at;
 }
 
 } // namespace

@@ -265,6 +265,16 @@ void write_files(const Version &version, bool edited_too) {
     update_fallback();
 }
 
+void write_rules(const Version &version) {
+    std::list<Replacement> files;
+    for (const RulesFile &file : rules_files(version.content))
+        if (is_outdated(file))
+            files.emplace_back(file.path, with_block(read_config_file(file.path), file.body, Place::top, file.path),
+                               pg_file_create_mode);
+    for (Replacement &file : files)
+        file.commit();
+}
+
 void rehearse_writing(const Content &content) { const Plan plan({1, "rehearsal", content}, false); }
 
 std::string find_drift(const Version &version) {

@@ -25,6 +25,9 @@ bool rules_are_outdated(const Version &version);
 // Writes the outdated files, and with `edited_too` the manually edited ones. The caller holds the FilesLock.
 void write_files(const Version &version, bool edited_too);
 
+// Writes only an outdated pg_hba.conf and pg_ident.conf. The caller holds the FilesLock.
+void write_rules(const Version &version);
+
 // Throws the Refusal that write_files() would throw, and changes nothing.
 void rehearse_writing(const Content &content);
 

@@ -4,6 +4,7 @@
 #include "admission.hpp"
 #include "config.hpp"
 #include "core/short_text.hpp"
+#include "logins.hpp"
 #include "member_files.hpp"
 #include "shared/compat.hpp"
 #include "shared/workers.hpp"
@@ -18,6 +19,7 @@ extern "C" {
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 PGDLLEXPORT void pg_ha_config_main(Datum);
@@ -68,6 +70,7 @@ public:
             stored_ = newest_version().version;
             applied_ = has_rules_ = false;
             retry_due_ns_ = drift_due_ns_ = 0;
+            logged_.clear();
         }
         is_early_ = would_go_back(*stored_, proof_);
         if (!applied_ && boot_now_ns() >= retry_due_ns_)
@@ -78,6 +81,23 @@ public:
         drift_ = applied_ ? drift_from(*stored_) : "";
     }
 
+    bool lacks_rules() const { return stored_ && !is_early_ && !applied_ && !has_rules_; }
+
+    // Needs a new transaction, after keep() has failed.
+    void keep_rules() {
+        if (!stored_)
+            return;
+        const FilesLock lock;
+        if (rules_are_outdated(*stored_)) {
+            check_rule_syntax(stored_->content, EnableSSL);
+            write_rules(*stored_);
+            rules_written_at_ = GetCurrentTimestamp();
+            emit(LOG, "pg_ha: applied only the login rules of version " + std::to_string(stored_->number));
+            reload();
+        }
+        has_rules_ = true;
+    }
+
     void note_failure(const Refusal &failure) {
         retry_due_ns_ = boot_now_ns() + retry_interval_ns;
         drift_due_ns_ = boot_now_ns() + drift_interval_ns;
@@ -85,7 +105,7 @@ public:
         cause_ = shortened(failure.what() + (failure.hint.empty() ? "" : ". " + failure.hint), cause_bytes_max);
         const std::string message =
             "pg_ha: could not apply the cluster's configuration: " + std::string(failure.what());
-        if (std::exchange(logged_, message + failure.detail) != message + failure.detail && !ShutdownRequestPending)
+        if (logged_.insert(message + failure.detail).second && !ShutdownRequestPending)
             emit(LOG, message, failure.detail, failure.hint);
     }
 
@@ -93,7 +113,7 @@ public:
         if (!stored_ || is_early_)
             return;
         const bool loaded = stored_->stamp() == loaded_stamp;
-        if (applied_ && !loaded && boot_now_ns() < reload_due_ns_)
+        if ((applied_ ? !loaded : PgReloadTime < rules_written_at_) && boot_now_ns() < reload_due_ns_)
             return;
         const std::string version = "version " + std::to_string(stored_->number);
         std::string drift = drift_;
@@ -107,6 +127,8 @@ public:
         status.version = strtoll(loaded_stamp, nullptr, 10);
         strlcpy(status.stamp, loaded_stamp, sizeof(status.stamp));
         status.failed = !applied_ || !loaded;
+        status.lacks_rules = lacks_rules();
+        status.rules_written_at = std::max(status.rules_written_at, rules_written_at_);
         strlcpy(status.drift, drift.c_str(), sizeof(status.drift));
         config_state->status.write(status);
         // A setting that does not work on this host must not keep all clients out.
@@ -120,6 +142,9 @@ private:
     void apply(const Version &version) {
         const FilesLock lock;
         update_fallback();
+        // After keep_rules(), the rules are newer than the loaded stamp says.
+        if (proof_ == RulesProof::none && version.stamp() == loaded_stamp && rules_are_outdated(version))
+            is_early_ = true;
         if (is_early_)
             return;
         has_rules_ = !rules_are_outdated(version);
@@ -153,34 +178,37 @@ private:
     std::optional<Version> stored_;
     RulesProof proof_ = RulesProof::none; // as it was before the store was read
     bool applied_ = false, has_rules_ = false, is_early_ = false;
-    std::string drift_, logged_, cause_;
+    std::string drift_, cause_;
+    std::set<std::string> logged_;
+    TimestampTz rules_written_at_ = 0;
     XLogRecPtr replayed_ = InvalidXLogRecPtr;
     uint32 changes_ = 0;
     uint64 drift_due_ns_ = 0, retry_due_ns_ = 0, reload_due_ns_ = 0;
 };
 
-void keep_in_transaction(Keeper &keeper) {
+bool try_in_transaction(Keeper &keeper, void (Keeper::*step)()) {
     guarded([] {
         SetCurrentStatementStartTimestamp();
         StartTransactionCommand();
     });
     try {
-        keeper.keep();
+        (keeper.*step)();
         guarded([] { CommitTransactionCommand(); });
-        return;
+        return true;
     } catch (const Refusal &refusal) {
         keeper.note_failure(refusal);
     } catch (const std::exception &error) {
         keeper.note_failure({error.what(), "", ""});
     }
     guarded([] { AbortCurrentTransaction(); });
+    return false;
 }
 
 void run_worker() {
     Keeper keeper;
     while (!ShutdownRequestPending) {
-        if (keeper.is_due())
-            keep_in_transaction(keeper);
+        if (keeper.is_due() && !try_in_transaction(keeper, &Keeper::keep) && keeper.lacks_rules())
+            try_in_transaction(keeper, &Keeper::keep_rules);
         keeper.publish();
         worker_guest.step();
         if (keeper.is_unused() && !worker_is_wanted())

@@ -4,6 +4,7 @@
 #include "driver/outside.hpp"
 #include "ignored_checks.hpp"
 #include "probe_log.hpp"
+#include "shared/config_state.hpp"
 #include "shared/damage.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
@@ -141,6 +142,10 @@ Probes Prober::results(bool standby) const {
     if (logins_fail())
         probes.findings.push_back(
             {Defect::logins_fail, "fails logins on damaged or unreadable data: check the server log"});
+    // A primary that has once admitted clients keeps doing so.
+    if (config_status().lacks_rules && rules_proof() != RulesProof::as_primary)
+        probes.findings.push_back(
+            {Defect::logins_fail, "cannot apply the cluster's login rules: check the server log"});
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
     probes.flush_time = flushes_.finished();
     probes.ignored = ignored_defects();

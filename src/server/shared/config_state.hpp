@@ -21,6 +21,12 @@ struct ConfigStatus {
     // The stored version could not be applied or loaded.
     bool failed;
 
+    // Not even its lines for pg_hba.conf and pg_ident.conf could be applied.
+    bool lacks_rules;
+
+    // When those lines were last applied alone, which leaves `stamp` as it is; 0: never.
+    TimestampTz rules_written_at;
+
     // How this member differs from the stored version; empty: it does not. It never contains a value or a rule.
     Text drift;
 };
