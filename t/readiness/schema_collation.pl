@@ -16,8 +16,14 @@ my $why_not = PgHaGray::unavailable();
 plan(skip_all => $why_not) if $why_not;
 my $cluster = PgHaSchemaHosts->new(files => ['other_collation.so'], limit => 600);
 my $locale = $cluster->locale;
-$cluster->node('rome')->{command} = [ 'env', 'LD_PRELOAD=' . $cluster->dir . '/other_collation.so',
-    "$cluster->{bindir}/postgres", '-D', $cluster->data('rome') ];
+
+sub install_libc {
+    my ($version, @names) = @_;
+    $cluster->node($_)->{command} = [ 'env', 'LD_PRELOAD=' . $cluster->dir . '/other_collation.so',
+        "OTHER_LIBC_VERSION=$version", "$cluster->{bindir}/postgres", '-D', $cluster->data($_) ] for @names;
+    return;
+}
+install_libc('2.17', 'rome');
 $cluster->start_all;
 
 sub in_shop { return $cluster->in_database($_[0], 'shop', $_[1]); }
@@ -144,4 +150,25 @@ cmp_ok($duplicates, '>', 0, '... and accepts keys twice');
 ignore_on_rome('');
 $cluster->expect_defects('rome', 'the status blames the primary, and not paris', $differs);
 ok($cluster->sql('rome', 'SELECT ha_is_primary()') eq 't', 'it keeps its role');
+
+# All hosts get rome's version, and the catalogs keep the old one. Then all stop, and rome stays away.
+install_libc('2.17', qw(london paris));
+for my $name (qw(london paris)) {
+    $cluster->stop($name);
+    $cluster->start($name);
+    $cluster->wait_standby_of($name, 'rome');
+}
+$cluster->expect_defects('rome', 'a version that all hosts have is no defect');
+sub remembers { return -s $cluster->state_directory($_[0]) . '/collations'; }
+$cluster->until_true(60, 'all remember their version', sub { !grep { !remembers($_) } $cluster->names });
+$cluster->power_off;
+install_libc('2.18', qw(london paris));
+$cluster->start($_) for qw(london paris);
+is(promoted_within($cluster, 8, qw(london paris)), undef, 'no host is elected with a version that it got meanwhile');
+like($cluster->sql($_, "SELECT reasons FROM ha_fitness WHERE name = '$_'"), qr/collation_differs/, "... as $_ says")
+    for qw(london paris);
+$cluster->power_off(qw(london paris));
+install_libc('2.17', qw(london paris));
+$cluster->start($_) for qw(london paris);
+ok(promoted_within($cluster, 30, qw(london paris)), 'with the version that the last primary had, one is elected');
 done_testing();

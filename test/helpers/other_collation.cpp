@@ -2,9 +2,13 @@
 //
 // LD_PRELOAD for a server whose C library has another version, which sorts text in the opposite order.
 #include <clocale>
+#include <cstdlib>
 #include <dlfcn.h>
 
-extern "C" const char *gnu_get_libc_version() { return "2.17"; }
+extern "C" const char *gnu_get_libc_version() {
+    const char *version = std::getenv("OTHER_LIBC_VERSION");
+    return version != nullptr ? version : "2.17";
+}
 
 extern "C" int strcoll_l(const char *left, const char *right, locale_t locale) {
     using Compare = int (*)(const char *, const char *, locale_t);

@@ -202,7 +202,7 @@ void remove_member_state(const LocalServer &server) {
         const std::string stem = name.substr(0, name.find('.'));
         if (is_private ? name != "diverged" && name != "lost+found"
                        : stem == "state" || stem == "secret" || stem == "password" || stem == "self_signed" ||
-                             name == "router" || name == "backup" || name == "slots")
+                             stem == "collations" || name == "router" || name == "backup" || name == "slots")
             os::remove_tree(std::filesystem::path(directory) / name);
     }
     if (const std::string secret = server.secret_file(); secret.starts_with(server.directory + "/"))

@@ -25,8 +25,8 @@ namespace pg_ha::cli {
 namespace {
 
 // The files of the state directory that describe the old cluster or the old data. The vote is the first.
-constexpr std::array state_of_old_data = {"state",        "rejoin", "archived", "unverified", "slots_of_primary",
-                                          "data_damaged", "slots"};
+constexpr std::array state_of_old_data = {"state",        "rejoin", "archived",  "unverified", "slots_of_primary",
+                                          "data_damaged", "slots",  "collations"};
 
 // If two restores leave out each other's host, only the one that gets their first common member continues.
 MemberJournal claim_member(const LocalServer &server, const StepRequest &request) {

@@ -119,6 +119,8 @@ void Prober::compare_schema(const Status &status) {
         schema_.hear_primary(outside_board().said_by(status.primary), others, boot_now_ns());
     else
         schema_.hear_standbys(others, boot_now_ns());
+    schema_.update_agreed(RecoveryInProgress());
+    collations_.keep(schema_.agreed(), updated_);
     pg_atomic_write_u64(&shared->trial_wanted_ns,
                         schema_.trial_wanted_ns(RecoveryInProgress(), boot_now_ns(), ignored_defects()));
 }

@@ -5,6 +5,7 @@
 // Must never: wait for a probe, or report a finding about a server that is starting or stopping.
 #pragma once
 
+#include "collation_memory.hpp"
 #include "connection_probes.hpp"
 #include "file_probes.hpp"
 #include "flush_meter.hpp"
@@ -18,6 +19,8 @@ namespace pg_ha {
 
 class Prober {
 public:
+    Prober() { schema_.recall_agreed(collations_.read()); }
+
     // Call it with every heartbeat.
     void update(const Status &status, bool stopping);
 
@@ -43,6 +46,7 @@ private:
     FlushMeter flushes_;
     ReadinessWatch readiness_;
     SchemaComparison schema_;
+    CollationMemory collations_;
     std::uint32_t schema_version_ = 0;
 
     std::chrono::duration<double> wal_stall_{0};

@@ -113,8 +113,23 @@ std::uint64_t SchemaComparison::trial_wanted_ns(bool standby, std::uint64_t now_
     return std::max(heard_ns_, repeats ? repeat_ns : 0);
 }
 
-// A restart forgets what the primary has said, and any voter may have been that primary.
+// A result stays until a trial or a primary contradicts it, because a trial may not get to every database.
+void SchemaComparison::update_agreed(bool standby) {
+    std::erase_if(agreed_, [this](const SchemaResult &old) { return std::ranges::binary_search(passed_, old.key); });
+    for (const SchemaFailure &own : failures_) {
+        const auto theirs = std::ranges::find(confirmed_, own.result.key, &SchemaResult::key);
+        if (!is_of_sort_order(own) || (standby && theirs == confirmed_.end()))
+            continue;
+        std::erase_if(agreed_, [&own](const SchemaResult &old) { return old.key == own.result.key; });
+        if (!standby || *theirs == own.result)
+            agreed_.insert(own.result);
+    }
+}
+
+// After a restart, a version that no primary is known to have shared is safe only if every voter has it.
 bool SchemaComparison::may_sort_differently(const SchemaFailure &own) const {
+    if (agreed_.contains(own.result))
+        return false;
     return voters_ && is_of_sort_order(own) && std::ranges::any_of(*voters_, [&own](const Outside &voter) {
                return !voter.schema || std::ranges::count(*voter.schema, own.result) == 0;
            });

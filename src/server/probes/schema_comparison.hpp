@@ -25,6 +25,11 @@ public:
     void hear_voters(std::optional<std::vector<Outside>> voters) { voters_ = std::move(voters); }
     void take_report(const SchemaReport &report);
 
+    // The outdated collation versions that this member has last shared with a primary, or has had as the primary.
+    const std::set<SchemaResult> &agreed() const { return agreed_; }
+    void recall_agreed(std::set<SchemaResult> results) { agreed_ = std::move(results); }
+    void update_agreed(bool standby);
+
     // A trial that starts after this time is needed.
     std::uint64_t trial_wanted_ns(bool standby, std::uint64_t now_ns, DefectSet ignored) const;
 
@@ -43,7 +48,7 @@ private:
     std::vector<SchemaFailure> failures_;
     std::vector<std::uint32_t> passed_;
     std::optional<std::string> names_;
-    std::set<SchemaResult> heard_, confirmed_;
+    std::set<SchemaResult> heard_, confirmed_, agreed_;
     std::uint64_t heard_ns_ = 0;
     std::uint64_t tried_ns_ = 0;
     bool primary_is_older_ = false; // of release 1.5 or earlier

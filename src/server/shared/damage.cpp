@@ -80,8 +80,10 @@ void notice_damage(const ErrorData *error) {
 }
 
 void damage_at_start() {
-    if (is_new_copy())
+    if (is_new_copy()) {
         clear_mark(damage_mark);
+        clear_mark(collations_mark); // it describes the old indexes, too
+    }
     if (read_mark(damage_mark, shared->damage, sizeof(shared->damage)))
         pg_atomic_write_u32(&shared->damage_state, damage_reported);
 }

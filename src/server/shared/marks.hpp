@@ -12,6 +12,7 @@ namespace pg_ha {
 inline constexpr char unverified_mark[] = "unverified";
 inline constexpr char slots_mark[] = "slots_of_primary";
 inline constexpr char damage_mark[] = "data_damaged";
+inline constexpr char collations_mark[] = "collations"; // probes/collation_memory.hpp
 
 bool mark_exists(const char *name);
 bool read_mark(const char *name, char *text, std::size_t size); // false: there is none

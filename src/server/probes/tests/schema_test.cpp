@@ -186,6 +186,29 @@ TEST(SchemaComparison, WithoutAPrimaryAnotherSortOrderIsADefectUnlessAllVotersHa
     EXPECT_TRUE(standby.defects().empty());
 }
 
+TEST(SchemaComparison, ARestartKeepsOnlyTheSortOrderThatTheLastPrimaryHad) {
+    const auto differs_after_restart = [](TryingMember &before, std::uint32_t outcome) {
+        before.comparison.update_agreed(before.standby);
+        TryingMember after{.outcome = outcome, .defect = Defect::collation_differs};
+        after.comparison.recall_agreed(before.comparison.agreed());
+        after.comparison.hear_voters(std::vector{Outside{}});
+        after.try_library();
+        after.comparison.update_agreed(true);
+        return !after.defects().empty();
+    };
+    TryingMember standby{.outcome = 7, .defect = Defect::collation_differs}, primary = standby;
+    primary.standby = false;
+    settle_trials(primary, standby);
+    for (TryingMember *member : {&primary, &standby}) {
+        EXPECT_FALSE(differs_after_restart(*member, 7));
+        EXPECT_TRUE(differs_after_restart(*member, 8));
+    }
+    primary.outcome = outcome_passed;
+    settle_trials(primary, standby);
+    EXPECT_TRUE(differs_after_restart(standby, 7));
+    EXPECT_TRUE(differs_after_restart(primary, 7));
+}
+
 TEST(SchemaComparison, OnlyAStandbyThatLacksSoftwareRequestsPeriodicTrials) {
     constexpr std::uint64_t minute_ns = 60'000'000'000;
     for (const Defect defect : {Defect::missing_extension, Defect::schema_fails}) {
