@@ -242,6 +242,29 @@ ok(-e "$oslo.pg_ha/secret", 'the secret is outside the data directory');
 is(ask('oslo', 'SHOW pg_ha.tags'), 'scope=orders', 'only the name of the cluster is left of the tags');
 is(PgHaCluster::read_file("$oslo/pg_hba.conf"), $rules, 'a role that has a line gets no other');
 
+# An md5 line binds the channel only if the stored password is for SCRAM.
+sub binding { return ask('oslo', 'SHOW pg_ha.replication_conninfo') =~ /channel_binding='(\w+)'/ ? $1 : 'none'; }
+sub doctor { return ($ctl->run('doctor', '-D', $oslo))[1] =~ s/\s+/ /gr; }
+my @convert = ('rotate', '--tls', '-D', $oslo);
+is(binding(), 'prefer', 'an MD5 password cannot bind the channel');
+like(doctor(), qr{impostor.*SCRAM.*pg_hactl rotate --tls}, '... which doctor reports, with the step');
+$ctl->says(1, qr{impostor.*SCRAM}s, '... and so does rotate --tls', @convert);
+is(binding(), 'prefer', '... which keeps the working login');
+ask('oslo', q{ALTER ROLE copier PASSWORD 'old'});
+$ctl->says(0, qr{replicate with TLS}, 'rotate --tls after that step', @convert);
+is(binding(), 'require', '... binds the channel');
+unlike(doctor(), qr{impostor|^\z}, '... and doctor is content');
+
+pg_ctl('oslo', 'stop', '-m', 'immediate');
+$cluster->must_run('rm', '-r', $oslo, "$oslo.pg_ha");
+make_server('oslo', "pg_ha.replication_conninfo = 'user=copier password=old'\n");
+PgHaCluster::write_file("$oslo/pg_hba.conf", $rules);
+$cluster->must_run('sh', '-c', qq{echo "CREATE ROLE copier REPLICATION LOGIN PASSWORD 'old'" |}
+    . " $bin/postgres --single -D $oslo postgres");
+$ctl->says(0, qr{\A(?!.*does not log in).*primary db1}s, 'create with a password for SCRAM', @restored,
+    '--http-port', port('oslo', 'http_port'));
+is(binding(), 'require', '... binds the channel at an md5 line');
+
 # -- a worker without a slot
 
 my $missing = q{SELECT problem FROM ha_health WHERE "check" = 'missing_workers'};

@@ -285,21 +285,29 @@ void note_differences(const std::vector<ServerFacts> &servers, Report &report) {
 
 // On a loopback address, nothing leaves the host.
 void check_members_tls(const std::vector<ServerFacts> &servers, Report &report) {
-    std::string names;
+    std::string names, unverified;
     bool leaves_host = false;
     for (const ServerFacts &server : servers) {
         report.attempt("settings", [&] {
-            if (is_unprotected(Conninfo(setting_of(server, "pg_ha.replication_conninfo"))))
+            const Conninfo login(setting_of(server, "pg_ha.replication_conninfo"));
+            if (is_unprotected(login))
                 names += (names.empty() ? "" : ", ") + server.name;
+            else if (admits_impostor(login))
+                unverified += (unverified.empty() ? "" : ", ") + server.name;
         });
         const std::string address = setting_of(server, "pg_ha.advertise_address");
         leaves_host = leaves_host || (!address.empty() && !is_loopback(address));
     }
-    const std::string text = "replication may be in clear text, or from an impostor, on " + names, cure = "Run: pg_hactl rotate --tls.";
-    if (!names.empty() && leaves_host)
-        report.find("settings", "", text, cure);
-    else if (!names.empty())
-        report.note("On this host, " + text + ". " + cure);
+    const auto tell = [&](const std::string &text, const std::string &cure) {
+        if (leaves_host)
+            report.find("settings", "", text, cure);
+        else
+            report.note("On this host, " + text + ". " + cure);
+    };
+    if (!names.empty())
+        tell("replication may be in clear text, or from an impostor, on " + names, "Run: pg_hactl rotate --tls.");
+    if (!unverified.empty())
+        tell("replication is encrypted, but may be from an impostor, on " + unverified, impostor_hint);
 }
 
 void check_certificates(const ServerFacts &server, const ServerFacts &primary, Report &report) {

@@ -330,13 +330,12 @@ HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access) {
 }
 
 Conninfo protected_login(const HbaRules &rules, const MemberAccess &access) {
+    const bool md5_uses_scram = access.has_scram_password || access.role == members_role;
     bool binds = true;
     bool needs_certificate = false;
     for (const char *database : {"replication", "postgres"})
         for (const HbaRule &rule : rules_admitting(rules, access, database)) {
-            // With md5, the stored password decides, and ours is always for SCRAM.
-            const bool is_scram =
-                rule.method == default_method || (rule.method == "md5" && access.role == members_role);
+            const bool is_scram = rule.method == default_method || (rule.method == "md5" && md5_uses_scram);
             binds = binds && is_scram && rule.type != "hostgssenc";
             needs_certificate = needs_certificate || !rule.options.empty(); // these methods have only clientcert
         }
@@ -344,7 +343,7 @@ Conninfo protected_login(const HbaRules &rules, const MemberAccess &access) {
     raise_sslmode(login, "require");
     if (binds)
         bind_channel(login, needs_certificate);
-    login.set_default("channel_binding", "prefer"); // tells doctor that nothing more is possible
+    login.set_default("channel_binding", "prefer"); // see admits_impostor()
     return login;
 }
 

@@ -69,6 +69,9 @@ struct MemberAccess {
 
     // All members run on this host.
     bool on_loopback = false;
+
+    // The role's stored password is known to be for SCRAM, which an md5 line then uses.
+    bool has_scram_password = false;
 };
 
 // The lines that `site` lacks. Throws Failure if members could only be admitted on weaker terms than the site's.

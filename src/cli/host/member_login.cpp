@@ -46,6 +46,13 @@ bool is_unprotected(const Conninfo &login) {
            (!demands_tls(login) || (mode == "require" && login.get("channel_binding").empty()));
 }
 
+// With a root certificate, sslmode=require verifies the server's.
+bool admits_impostor(const Conninfo &login) {
+    const std::string root = login.get("sslrootcert");
+    return login.get("sslmode") == "require" && login.get("channel_binding") == "prefer" &&
+           (root.empty() || root == no_file) && login.get("gssencmode") != "require";
+}
+
 void raise_sslmode(Conninfo &login, const std::string &mode) {
     const char *variable = std::getenv("PGSSLMODE");
     const std::string present = login.get("sslmode").empty() && variable != nullptr ? variable : login.get("sslmode");

@@ -17,6 +17,12 @@ bool has_client_certificate(const Conninfo &login);
 // A service file is not examined.
 bool is_unprotected(const Conninfo &login);
 
+// The login has TLS, but pg_hactl could not make it authenticate the server, and the user has not accepted that.
+bool admits_impostor(const Conninfo &login);
+inline constexpr const char *impostor_hint =
+    "Store the password of the members' role for SCRAM (psql's \\password), admit it with scram-sha-256 or md5, and "
+    "run \"pg_hactl rotate --tls\". Or put sslmode=verify-full into pg_ha.replication_conninfo.";
+
 // Keeps a stricter mode, also that of PGSSLMODE.
 void raise_sslmode(Conninfo &login, const std::string &mode);
 

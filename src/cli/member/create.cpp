@@ -234,6 +234,23 @@ void wait_until_member(const LocalServer &server) {
                       "Run \"pg_hactl doctor\" to find the cause.");
 }
 
+// At an md5 line, the stored password decides whether the channel can be bound, and only a running server tells it.
+void bind_channel_if_scram(const Steps &steps, const LocalServer &server, Session &session, const Plan &plan, Undo &undo) {
+    const Conninfo login(plan.conninfo);
+    if (login.get("channel_binding") != "prefer" || !demands_tls(login) || !login.get("service").empty())
+        return;
+    const Conninfo bound = protected_login(settings_of(server), login, plan.hba.rules, true);
+    const char *is_scram = "SELECT count(*) FROM pg_catalog.pg_authid WHERE rolname = $1 AND rolpassword LIKE 'SCRAM-SHA-256$%'";
+    if (bound.get("channel_binding") != "require" || session.value(is_scram, {plan.role}) != "1")
+        return;
+    steps.take("require channel binding in pg_ha.replication_conninfo", [&] {
+        const std::string file = settings_file(server);
+        undo.keep_file(file);
+        write_configuration(file, edit_settings(os::read_for_edit(file), {{"pg_ha.replication_conninfo", bound.text()}}));
+        session.value("SELECT pg_catalog.pg_reload_conf()");
+    });
+}
+
 // Returns whether new settings wait for a restart.
 bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer &server, Undo &undo) {
     const bool running = is_running(server);
@@ -280,8 +297,10 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         warn_of_unlogged_tables(*session);
         warn_of_logical_slots(*session);
     }
-    if (session && !member)
+    if (session && !member) {
         warn_of_missing_locales(*session);
+        bind_channel_if_scram(steps, server, *session, plan, undo);
+    }
     if (member || (session && is_member(*session)))
         std::cout << server.name() << " is a member of a cluster already\n";
     else

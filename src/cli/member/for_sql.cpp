@@ -179,6 +179,26 @@ void check_logs_in(const HostMember &self, Conninfo login) {
     }
 }
 
+// Tries the other servers once, or this one if it is alone.
+bool is_admitted_by_all(const HostMember &self, Conninfo login) {
+    std::vector<Member> servers = self.members();
+    std::erase_if(servers, [](const Member &member) { return member.kind != MemberKind::data; });
+    return std::ranges::all_of(servers, [&](const Member &server) {
+        login.set_server(server.postgres.host, std::to_string(server.postgres.port));
+        return (server.name == self.name() && servers.size() > 1) || Refusals().check([&] {
+            session_with_any_password(login);
+            session_with_any_password(login, Session::Kind::replication);
+        });
+    });
+}
+
+// Only a login shows whether an md5 line uses SCRAM, because the stored password is for superusers to read.
+Conninfo checked_tls_login(const HostMember &self, const ReadSetting &setting, const Conninfo &present) {
+    const Conninfo login = protected_login(setting, present), with_scram = protected_login(setting, present, {}, true);
+    check_logs_in(self, login);
+    return with_scram.text() != login.text() && is_admitted_by_all(self, with_scram) ? with_scram : login;
+}
+
 // Prints the pg_ha.replication_conninfo that the server has to store after this step (rotate.cpp).
 int prepare_tls(const LocalServer &server, const std::string &step) {
     const ReadSetting setting = settings_of(server);
@@ -196,7 +216,7 @@ int prepare_tls(const LocalServer &server, const std::string &step) {
         login.set("channel_binding", "prefer"); // makes the server offer TLS
     }
     if (step == "require")
-        check_logs_in(*self, login = protected_login(setting, login));
+        login = checked_tls_login(*self, setting, login);
     if (step == "enforce" && changes_hba)
         write_configuration(hba.file, hba.text());
     if (step == "offer" || step == "require")

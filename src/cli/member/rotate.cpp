@@ -334,6 +334,10 @@ int rotate_to_tls(const HostMember &host, const RotateOptions &options) {
     if (!poll_until(reconnect_timeout, [&] { return (names = members_in_clear_text(primary)).empty(); }))
         throw Failure("these members still stream in clear text: " + names,
                       "Check whether their command line sets pg_ha.replication_conninfo.");
+    for (Connection &server : servers)
+        if (admits_impostor(Conninfo(server.session.value("SHOW pg_ha.replication_conninfo"))))
+            throw Failure("replication is encrypted, but " + server.name + " would also accept it from an impostor",
+                          impostor_hint);
     std::cout << "The members replicate with TLS. \"pg_hactl invite\" prints an invitation that requires it.\n";
     return exit_done;
 }

@@ -131,10 +131,12 @@ HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access) {
 
 std::string HbaChange::text() const { return members_block(rules) + with_hostssl(os::read_for_edit(file), tls_role); }
 
-Conninfo protected_login(const ReadSetting &planned, const Conninfo &login, HbaRules added) {
+Conninfo protected_login(const ReadSetting &planned, const Conninfo &login, HbaRules added, bool has_scram_password) {
     std::ranges::copy(read_hba_rules(planned("hba_file").value_or("")), std::back_inserter(added));
     const bool on_loopback = is_loopback(planned("pg_ha.advertise_address").value_or(""));
-    return protected_login(added, {.role = login.get("user"), .networks = {}, .on_other_member = {}, .login = login, .on_loopback = on_loopback});
+    MemberAccess access = {.role = login.get("user"), .networks = {}, .on_other_member = {}, .login = login, .on_loopback = on_loopback};
+    access.has_scram_password = has_scram_password;
+    return protected_login(added, access);
 }
 
 void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo) {

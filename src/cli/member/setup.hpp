@@ -67,7 +67,7 @@ struct HbaChange {
 };
 HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access); // fills what `planned` tells; throws Failure
 // The login with TLS, as the server's lines and the `added` ones allow it.
-Conninfo protected_login(const ReadSetting &planned, const Conninfo &login, HbaRules added = {});
+Conninfo protected_login(const ReadSetting &planned, const Conninfo &login, HbaRules added = {}, bool has_scram_password = false);
 void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo);
 
 bool has_pg_ha(Session &server);                              // loaded

@@ -139,6 +139,8 @@ TEST(MemberLogin, BindsTheChannelOnlyWithScram) {
         EXPECT_EQ(login(method).get("sslmode"), "require");
         EXPECT_EQ(login(method).get("channel_binding"), "prefer");
         EXPECT_FALSE(is_unprotected(login(method)));
+        EXPECT_TRUE(admits_impostor(login(method)));
+        EXPECT_FALSE(admits_impostor(login(method, "sslmode=verify-full")));
     }
     const std::string cluster = login("scram-sha-256").text();
     EXPECT_EQ(login_of_new_member("sslmode=verify-ca", cluster, "repl", "/p").get("sslrootcert"), "");
