@@ -70,6 +70,20 @@ shows('app', "AND '$wrapped' <> ''", "AND '${\(\"$masked_head$stars\" =~ s/(.{50
 shows('postgres', "AND '${head}Own-pw!' <> ''", "AND '$masked_head*******' <> ''", "a site's password");
 shows('app', "AND '${head}f()' <> ''", "AND '${masked_head}f()' <> ''", 'other roles can hide only digits');
 
+# The text before the invitation, a site's password, and the text after it.
+for my $form ([ q{' }, 'Own-pw!', q{'} ], [ qq{' ha_invite\n---\n }, 'Own-pw!', qq{\n(1 row)'} ],
+    [ q{$$}, q{it's$"mine}, q{$$} ], [ q{$q$ }, 'a$$b', q{$q$} ], [ q{'}, 'pa$sword', q{'} ],
+    [ q{'}, q{it''s"mine}, q{'} ], [ q{E'}, q{it\'s\\\\}, q{'} ], [ q{'''}, 'Own-pw!', q{'''} ])
+{
+    my ($before, $own, $after) = @$form;
+    my ($plain, $hidden) = map { "AND $before$_$after <> '' AND true" } "$head$own", $masked_head . '*' x length $own;
+    my $what = "$before$own$after" =~ s/\n/ /gr;
+    shows('postgres', $plain, $hidden, $what);
+    shows('app', $plain, $plain =~ s/$key/$stars/r, $what);
+    my (undef, $refused) = run('postgres', "SET log_statement = none", "SELECT ha_join($before$head$own$after)");
+    like($refused, qr/STATEMENT: .*password=\*{${\length $own}}(?!\*)/s, '... and a refused join logs no password');
+}
+
 my ($out, $log) = run('app', "SELECT '$url'::int");
 like($_, qr/invalid input syntax for type integer: "\Q$url\E"/, 'an error has the whole URL') for $out, $log;
 like($log, qr/STATEMENT: +SELECT '\Q$url\E'::int/, '... and its statement');

@@ -53,14 +53,42 @@ struct InvitationReader {
     }
 };
 
-// A site's own password can be any text, so it ends before whatever could end a constant or a comment. Only superusers
-// may join, and other roles must not hide what they pass to EXECUTE.
-void mask_chosen_password(char *password) {
+// The last quote or dollar quote in `text`. Blanks or a label may stand between it and an invitation.
+std::string_view last_quote(std::string_view text) {
+    const auto is_in_tag = [](unsigned char c) { return isalnum(c) != 0 || c == '_' || IS_HIGHBIT_SET(c); };
+    for (std::size_t at = text.size(); at-- > 0;) {
+        if (text[at] == '\'' || text[at] == '"')
+            return text.substr(at, 1);
+        if (text[at] != '$')
+            continue;
+        std::size_t tag = at;
+        while (tag > 0 && is_in_tag(text[tag - 1]))
+            tag--;
+        if (tag > 0 && text[tag - 1] == '$')
+            return text.substr(tag - 1, at - tag + 2);
+    }
+    return {};
+}
+
+// A site's own password can be any text, so it ends with its constant, or before whatever could end a comment. Only
+// superusers may join, and other roles must not hide what they pass to EXECUTE.
+void mask_chosen_password(std::string_view before_invitation, char *password) {
     if (const char *is_superuser = GetConfigOption("is_superuser", true, false);
         is_superuser == nullptr || strcmp(is_superuser, "on") != 0)
         return;
-    for (char *at = password; *at != '\0' && strchr("'\"$\r\n", *at) == nullptr && strncmp(at, "*/", 2) != 0; at++)
+    const std::string_view quote = last_quote(before_invitation);
+    if (quote.empty())
+        return;
+    const char prefix = quote.data() > before_invitation.data() ? quote.data()[-1] : ' ';
+    const bool has_escapes = quote == "'" && prefix != '\''; // in a nested constant, two quotes are the end
+    for (char *at = password; *at != '\0' && strchr("\r\n", *at) == nullptr && strncmp(at, "*/", 2) != 0; at++) {
+        const bool is_backslash_escape = *at == '\\' && (prefix == 'E' || prefix == 'e') && at[1] != '\0';
+        if (has_escapes && (is_backslash_escape || strncmp(at, "''", 2) == 0))
+            *at++ = '*';
+        else if (strncmp(at, quote.data(), quote.size()) == 0)
+            return;
         *at = '*';
+    }
 }
 
 bool may_have_invitation(const char *text) {
@@ -72,7 +100,7 @@ void mask_invitations(const char *text) {
     // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): each of these texts is in writable memory
     for (InvitationReader reader = {const_cast<char *>(text)}; may_have_invitation(reader.at);) {
         reader.at = strstr(reader.at, invitation_start.data());
-        const bool is_quoted = reader.at > text && (reader.at[-1] == '\'' || reader.at[-1] == '"');
+        const std::string_view before(text, reader.at - text);
         bool has_secret = false;
         if (reader.take(invitation_start) && reader.take_digits(cluster_digits, false))
             while (reader.take(",secret=") && reader.take_digits(secret_digits, true))
@@ -81,8 +109,8 @@ void mask_invitations(const char *text) {
         if (!has_secret || !reader.take(",role="))
             continue;
         reader.at += strcspn(reader.at, ",'\"$*/");
-        if (reader.take(",password=") && !reader.take_digits(secret_digits, true) && is_quoted)
-            mask_chosen_password(reader.at);
+        if (reader.take(",password=") && !reader.take_digits(secret_digits, true))
+            mask_chosen_password(before, reader.at);
     }
 }
 
