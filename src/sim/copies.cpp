@@ -208,13 +208,17 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         if (follows && follows_well(host, primary) && elsewhere(host, primary)) // it may have ended since the last look
             able_elsewhere = &host;
     }
+    int replaced_copies = 0;
     for (int i = 0; i < world_.options.hosts; i++) {
         // What was confirmed before an older copy was put back is on its way to the primary for a moment.
         const Time put_back = put_back_[static_cast<std::size_t>(i)];
         const bool confirmed = put_back != 0 && world_.now() - put_back < world_.options.heartbeat;
-        const bool has = (confirmed || world_.host(i).postgres.answers_for({primary.postgres.wal.branch, commit})) &&
-                         voted(world_.host(i), record->configuration);
+        const bool stores = confirmed || world_.host(i).postgres.answers_for({primary.postgres.wal.branch, commit});
+        const bool has = stores && voted(world_.host(i), record->configuration);
         copies += has;
+        // A voter with a new identity confirms under its name while its old one is in S, before it votes again.
+        const auto is_in_set = [&record](NodeId id) { return contains(record->configuration.sync.set, id); };
+        replaced_copies += stores && !has && std::ranges::any_of(world_.host(i).disk.lost_identities(), is_in_set);
         reached_elsewhere |= has && elsewhere(world_.host(i), primary);
     }
     if (copies < std::min(settled(voters) / 2 + 1, able) && !(other_zone_hung && copies >= 2))
@@ -222,7 +226,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
                       std::to_string(voters) + " voting servers have, although " + std::to_string(able) +
                       " live and reach each other");
     // Where operators make read replicas and voters of each other, the primary may not have heard of the last change.
-    if (world_.min_sync_standbys == by_members && world_.options.wishes_every == 0 && settled(voters) >= 3 && copies < 2)
+    if (world_.min_sync_standbys == by_members && world_.options.wishes_every == 0 && settled(voters) >= 3 && copies + replaced_copies < 2)
         world_.unsafe("S17: " + primary.name + " answers a commit that it alone has, although " + std::to_string(voters) + " servers vote");
     if (able_elsewhere && !reached_elsewhere && undisturbed && world_.now() - voters_changed_ >= time_for_steps())
         world_.unsafe("S15: " + primary.name + " answers a commit that no other zone has, although " + able_elsewhere->name + " could have it");

@@ -159,6 +159,7 @@ constexpr Regression regressions[] = {
     {"StandsInAfterALeaseShorterThanItsPatience", 256217},
     {"AnOrderToStandBetweenRegions", 270367},
     {"ElectionsOnSlowDisks", 282943},
+    {"ReplacedVoterConfirmsUnderItsName", 13246},     // the checker did not count that second copy
     {"VoteTakenBackAndGivenAgainInOneSave", 1002667}, // the checker took the second taking back for a change without a majority
     {"RemovedMemberBelievesALaterPrimary", 1117396},
     {"OneStandbyLostAndTheOtherCannotSave", 1160934}, // commits have to wait then, and the checker did not know it
