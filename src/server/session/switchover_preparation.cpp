@@ -34,6 +34,7 @@ namespace {
 constexpr int checkpoint_wait_ms = 30000;
 constexpr int checkpoint_replay_wait_ms = 5000;
 constexpr int checkpoint_notice_ms = 2000;
+constexpr int snapshot_naps_max = 100;
 constexpr int slot_lists_wait_ms = 3000;
 constexpr int consumers_wait_ms = 1000;
 constexpr int exact_copies_wait_ms = 500;
@@ -129,27 +130,42 @@ template <class Visit> void for_each_stream(Visit visit) {
     });
 }
 
+bool has_user_slots() {
+    bool has_slots = false;
+    for_each_slot([&has_slots](const ReplicationSlot *slot) { has_slots = has_slots || is_of_user(slot->data); });
+    return has_slots;
+}
+
+bool is_not_ready_yet(const char *successor) {
+    Snapshot *snapshot = look_at_snapshot();
+    const MemberRow *member = member_called(snapshot, successor);
+    const bool is_late = member != nullptr && !member->can_be_promoted;
+    pfree(snapshot);
+    return is_late;
+}
+
 } // namespace
 
 bool copy_slots_before_switchover(const char *successor) {
-    bool has_slots = false;
-    const auto has_copies = [&has_slots](const MemberRow &member) {
+    const auto has_copies = [](const MemberRow &member) {
         bool is_under_way = false;
         for_each_copy(member, [&](const UserSlot &slot, SlotCopy copy) {
-            has_slots = true;
             // A copy that lacks WAL is finished only if the consumer reads on.
             is_under_way = is_under_way || (copy == SlotCopy::under_way && (slot.user != 0 || is_stale(member)));
         });
         return !is_under_way;
     };
     hurry_slot_pass();
+    // The node worker has accepted the successor, but its snapshot may be from before that member was ready.
+    for (int naps = 0; naps < snapshot_naps_max && has_user_slots() && is_not_ready_yet(successor); naps++)
+        pause_briefly();
     switchover_record = InvalidXLogRecPtr;
     if (digest_of_own_slots() != 0 && successor_to_prepare(look_at_snapshot(), successor) != nullptr)
         XLogFlush(switchover_record = log_empty_message("pg_ha"));
     const char *what = "its copies of replication slots";
     wait_in_preparation(successor, what, guc_slot_copy_timeout_ms, has_copies);
     wait_in_preparation(successor, what, slot_lists_wait_ms, lists_are_current);
-    return has_slots;
+    return has_user_slots();
 }
 
 // The new record makes an idle WAL sender send a keepalive, which now asks for an answer (stream/failover_slots.cpp).
