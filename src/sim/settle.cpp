@@ -41,6 +41,21 @@ bool World::quorum_survives(HostSet without) const {
            could_elect(inside, without) && none_or_elects(acted_by_inside);
 }
 
+// Damage that a fault did earlier may show only in a promotion. If too few voters can then vouch for the commits, the
+// cluster must wait for an operator.
+void World::stuck_unless_beyond_help(const std::string &what) {
+    HostSet dead = 0;
+    bool has_lost_wal = false;
+    for (const std::unique_ptr<Host> &h : hosts_) {
+        dead |= h->powered ? 0 : host_bit(*h);
+        has_lost_wal |= h->postgres.files.damaged_by_fault && h->postgres.has_lost_wal();
+    }
+    if (has_lost_wal && !quorum_survives(dead))
+        checkers.statistics.liveness_skipped++;
+    else
+        violation(Outcome::stuck, what);
+}
+
 World::Electorate World::electorate(const Configuration &c) {
     Electorate found;
     std::map<char, std::size_t> in_zone;
@@ -192,8 +207,7 @@ bool World::settles_within(Time limit, bool wholly) {
         } else if (now() >= deadline) {
             if (tracing())
                 trace_hosts();
-            violation(Outcome::stuck,
-                      (wholly ? "L7: not whole after healing: " : "L1: not writable after healing: ") + why);
+            stuck_unless_beyond_help((wholly ? "L7: not whole after healing: " : "L1: not writable after healing: ") + why);
             return false;
         }
     }

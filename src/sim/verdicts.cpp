@@ -114,7 +114,7 @@ void World::check_false_verdicts(Random &chance) {
             overridden->postgres.probed.ignored = ~DefectSet{0};
         }
     if (!writes_resume(failed, unfit_primary_stays + 20 * options.lease))
-        violation(Outcome::stuck, "L11: false verdicts keep the cluster from writing");
+        stuck_unless_beyond_help("L11: false verdicts keep the cluster from writing");
     else if (const Host *winner = acting_primary(); !stopped() && !primary.powered && !serving.empty() &&
                                                     std::ranges::count(serving, winner) == 0 &&
                                                     winner->settings().priority > 0)

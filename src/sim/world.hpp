@@ -135,6 +135,7 @@ private:
     std::string obstacle(bool wholly);
     std::string member_obstacle(Host &host, Host &primary, const Status &truth);
     bool quorum_survives(HostSet without) const;
+    void stuck_unless_beyond_help(const std::string &what);
     bool could_elect(const Configuration &configuration, HostSet without) const;
     bool heal_core();
     std::size_t expected_voters() const;

@@ -155,6 +155,8 @@ constexpr Regression regressions[] = {
     {"OneStandbyIsCutOffAndTheOtherSuspected", 133559},
     {"TheOtherZoneIsSuspected", 141952},
     {"WalOfAnotherNumberAndALostIdentity", 174337},
+    {"TwoMembersFindDamagedWalAfterHealing", 28473},
+    {"TheSuccessorFindsDamagedWalAfterThePrimaryDied", 52295},
     {"ForcedElsewhereAndThatOneIsGone", 216651},
     {"StandsInAfterALeaseShorterThanItsPatience", 256217},
     {"AnOrderToStandBetweenRegions", 270367},
