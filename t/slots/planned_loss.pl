@@ -115,7 +115,7 @@ subtest 'a drill that may lose the slot' => sub {
     $ctl->says(0, qr/passed.*slots: $slot$/ms, 'it passes, and says so', qw(drill --accept-slot-loss), @all);
     $_->end for splice @full;
     stays();
-    if (PgHaSlotScenes::copies_slots()) {
+    if (PgHaCluster::major() >= 16) {    # on 16, a former primary keeps its slots for 20 s
         is($cluster->logical_slots($primary), $slot, 'the slot is back');
         $cluster->drop_slots($primary, $slot);
     } else {
