@@ -152,7 +152,7 @@ need_daemons() {
 # may_lack PROGRAM: its tests report that they are skipped.  Continuous integration must run them.
 may_lack() { [ -z "${CI:-}" ] || die 1 "could not get $1, whose tests must not be skipped in continuous integration"; }
 
-# take_patroni_site: unpacks what t/lib/PgHaPatroniSite.pm needs. Patroni's packages run on the Python of either release.
+# take_patroni_site: unpacks what t/lib/hosts/PgHaPatroniSite.pm needs. Patroni's packages run on the Python of either release.
 take_patroni_site() {
     [ -d $tools/patroni-3/etc ] || unpack_from_debian bookworm $tools/patroni-3 download patroni vip-manager || return 1
     [ -d $tools/patroni-4/etc ] || unpack_from_debian trixie $tools/patroni-4 download patroni || return 1

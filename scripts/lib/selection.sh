@@ -21,7 +21,7 @@ files_in() {
 # listed LIST [-v]: filters the files on standard input by those that t/LIST names.
 listed() { grep "${@:2}" -xFf <(files_in "$1") || true; }
 
-# Filters the files on standard input by those that have a short form (t/lib/PgHaShortForm.pm).
+# Filters the files on standard input by those that have a short form (t/lib/harness/PgHaShortForm.pm).
 with_short_form() { (cd "$root/t" && xargs -r grep -l '^use PgHaShortForm') || true; }
 
 # Puts its CPU time before each file on standard input, or "inf" if t/costs.txt lacks the file.
@@ -69,7 +69,7 @@ users_of() {
         known=$users
         users=$(cd "$root" && {
             say "$known"
-            grep -rlwFf <(sed -nE 's|^t/lib/([^.]+).*|\1|p' <<<"$known") t || true
+            grep -rlwFf <(sed -nE 's|^t/lib/[^/]+/([^.]+).*|\1|p' <<<"$known") t || true
         } | sort -u)
     done
     sed -n 's|^t/\(.*\.pl\)$|\1|p' <<<"$users"
@@ -85,7 +85,7 @@ subjects_of() {
     local path
     for path; do
         case $path in
-            t/lib/PgHaUpgrade.pm) listed_subjects_of "$path" ;;
+            t/lib/clusters/PgHaUpgrade.pm) listed_subjects_of "$path" ;;
             t/lib/*) users_of "$path" ;;
             t/*.pl) [ ! -e "$root/$path" ] || say "${path#t/}" ;;
             test/upgrade/*.pl) [ ! -e "$root/$path" ] || say "upgrade:$(basename "$path" .pl)" ;;

@@ -20,7 +20,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use if scalar @ARGV, 'PgHaMounts';
 use Digest::MD5 qw(md5);
 use JSON::PP qw(decode_json);

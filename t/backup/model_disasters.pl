@@ -11,7 +11,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use Digest::MD5 qw(md5);
 use PgHaAge qw(aged draw_age);
 use PgHaSafety;

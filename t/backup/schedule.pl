@@ -6,7 +6,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use JSON::PP qw(decode_json);
 use PgHaCluster;
 use PgHaHttp;

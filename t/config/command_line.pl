@@ -5,7 +5,7 @@ use strict;
 use warnings;
 use FindBin;
 use JSON::PP qw(decode_json);
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaConfig;
 use PgHaCtl;
 use PgHaShortForm qw(end_short_form);

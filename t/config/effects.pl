@@ -6,7 +6,7 @@ use strict;
 use warnings;
 use Encode qw(encode);
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaConfig;
 use PgHaCtl;
 use Test::More;

@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaGrayCase qw(gray_standby wait_all_fit reasons_of);
 use PgHaNegative;

@@ -7,7 +7,7 @@ use strict;
 use warnings;
 use FindBin;
 use JSON::PP;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaCtl;
 use PgHaManual;

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use File::Temp qw(tempdir);
 use PgHaCluster;
 use PgHaMachine;
@@ -52,7 +52,7 @@ mount --bind /run/stand_in /lib/systemd/systemd
 END
 my $group = "pg_ha-test-$$-stand-in";
 my (undef, $out, $error) =
-    PgHaCluster::run_command(60, qw(unshare --mount), "$FindBin::Bin/../lib/boot_machine", $first, $group);
+    PgHaCluster::run_command(60, qw(unshare --mount), "$FindBin::Bin/../lib/hosts/boot_machine", $first, $group);
 PgHaMachine::remove_groups($group);
 File::Temp::cleanup();    # while this process is root
 is_confined("$out$error", 'the first process');

@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use List::Util qw(any uniq);
 use PgHaCluster;
 use PgHaHarness;
@@ -93,7 +93,7 @@ sub subjects_of {
 }
 is(subjects_of('src/witness/main.cpp'), 'unit:witness witness', 'a source file selects its unit tests and its folder');
 is(subjects_of(map {"t/failover/$_.pl"} qw(killed removed)), 'failover/killed.pl', 'a test selects itself');
-is(subjects_of('t/lib/PgHaGrayFaults.pm'),
+is(subjects_of('t/lib/faults/PgHaGrayFaults.pm'),
     'gray/judge_controls.pl gray/judged.pl gray/large_flush.pl gray/shared_pause.pl harness/tiers.pl',
     'a library, the files that name it or one of its users');
 is(subjects_of('src/cli/upgrade/rollback.cpp'), 'unit:cli upgrade:refusals upgrade:witness',

@@ -8,7 +8,7 @@ use warnings;
 use FindBin;
 use IO::Socket::INET;
 use List::Util qw(min);
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaHaproxy;
 use PgHaHttp;

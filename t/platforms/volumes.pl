@@ -12,7 +12,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use Digest::MD5 qw(md5);
 use List::Util qw(all any none uniq);
 use PgHaManual;

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaPool qw(backends_of segments_to);
 use PgHaWire qw(extended message parse run_prepared simple sync);

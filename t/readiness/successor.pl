@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaChanges;
 use PgHaShortForm qw(end_short_form);
 use Test::More;

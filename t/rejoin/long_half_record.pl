@@ -9,7 +9,7 @@ use strict;
 use warnings;
 use Digest::MD5 qw(md5_hex);
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCrash;
 use PgHaScenes;
 use PgHaSession;

@@ -9,7 +9,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use Digest::SHA qw(sha256_hex);
 use JSON::PP;
 use List::Util qw(any none pairs);

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use File::Temp qw(tempdir);
 use IPC::Open2 qw(open2);
 use PgHaCluster;

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib", "$FindBin::Bin/../../test/applications";
+use lib glob("$FindBin::Bin/../lib/*"), "$FindBin::Bin/../../test/applications";
 use Test::More;
 use Trial;
 

@@ -6,7 +6,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../lib";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCrash;
 use PgHaSafety;
 use PgHaWal qw(commit_rows kill_primary_for prefer rows_on wait_flushed);

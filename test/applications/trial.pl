@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), $FindBin::Bin;
 use Getopt::Long qw(GetOptions);
 use Test::More;
 use Trial;

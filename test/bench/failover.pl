@@ -10,7 +10,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use Getopt::Long;
 use JSON::PP;
 use List::Util qw(min max sum);

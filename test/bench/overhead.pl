@@ -15,7 +15,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use Getopt::Long;
 use List::Util qw(shuffle sum);
 use PgHaCluster;

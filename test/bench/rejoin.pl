@@ -13,7 +13,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use PgHaCluster;
 use PgHaScenes;
 use PgHaUntouched;

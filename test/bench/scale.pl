@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib $FindBin::Bin, "$FindBin::Bin/../../t/lib";
+use lib $FindBin::Bin, glob("$FindBin::Bin/../../t/lib/*");
 use Figures;
 use Getopt::Long;
 use JSON::PP;

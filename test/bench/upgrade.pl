@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use Getopt::Long qw(GetOptions);
 use List::Util qw(max min);
 use PgHaRouter;

@@ -6,7 +6,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../compare", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../compare", $FindBin::Bin;
 use BusyPatroni;
 use BusyPgHa;
 use File::Path qw(make_path remove_tree);

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", "$FindBin::Bin/../router", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench", "$FindBin::Bin/../router", $FindBin::Bin;
 use File::Path qw(remove_tree);
 use Getopt::Long;
 use Harness;

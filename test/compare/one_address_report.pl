@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", "$FindBin::Bin/../router";
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench", "$FindBin::Bin/../router";
 use Bench qw(figure header);
 use Figures qw(row thousands);
 use JSON::PP qw(decode_json);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Asks servers for the TAP tests (t/lib/PgHaAsk.pm): what psql -XAtq -c would print, without a new process for each question.
+// Asks servers for the TAP tests (t/lib/clients/PgHaAsk.pm): what psql -XAtq -c would print, without a new process for each question.
 // That process costs more than most answers.
 //
 // In:  "once|keep CONNINFO-BYTES SQL-BYTES\n", then both texts.  `keep` takes the session of the same conninfo again, if it

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// LD_PRELOAD for the servers of t/lib/PgHaPower.pm: the kernel's boot ID is read from the file that PG_HA_BOOT_ID
-// names, so that one server can be rebooted.
+// LD_PRELOAD for the servers of t/lib/clusters/PgHaPower.pm: the kernel's boot ID is read from the file that
+// PG_HA_BOOT_ID names, so that one server can be rebooted.
 #include <cstdarg>
 #include <cstdlib>
 #include <cstring>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// LD_PRELOAD for the servers of a test: stops a process at an exact file operation, so that t/lib/PgHaCrash.pm can
-// kill the server there. The file DATA.crash beside the data directory holds the rule, in one line:
+// LD_PRELOAD for the servers of a test: stops a process at an exact file operation, so that t/lib/clusters/PgHaCrash.pm
+// can kill the server there. The file DATA.crash beside the data directory holds the rule, in one line:
 //
 //   before|after CALL NUMBER PROCESS PATH
 //

@@ -2,7 +2,7 @@
 //
 // slow_link DEVICE FILE: makes a network device (TUN) that gives back each packet as many milliseconds later as the first number in
 // FILE says, and loses as many of a hundred as the second.  Not every kernel has netem for that.  What is lost here TCP has to send
-// again, after a time that it doubles each time, as on any bad link.  t/lib/PgHaNetwork.pm routes packets into it.
+// again, after a time that it doubles each time, as on any bad link.  t/lib/clusters/PgHaNetwork.pm routes packets into it.
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>

@@ -19,7 +19,7 @@ clean_up() {
 # in_common NAME: the commands on standard input, in the system that all machines share.
 # Unlike them, it can reach Debian's mirror.
 in_common() {
-    run_logged "$1" "$root/t/lib/confined" chroot "$dir/common/root" \
+    run_logged "$1" "$root/t/lib/hosts/confined" chroot "$dir/common/root" \
         env -i PATH=/usr/lib/ccache:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C \
         DEBIAN_FRONTEND=noninteractive sh -ec "$(cat)" || die 1 "the common system cannot be made"
 }
@@ -111,7 +111,7 @@ END
 # Each boot needs a new control group.
 power_on() {
     boots=$((boots + 1))
-    ip netns exec "$space-$1" unshare --mount "$root/t/lib/boot_machine" "$dir/$1" "$space-$1-$boots" \
+    ip netns exec "$space-$1" unshare --mount "$root/t/lib/hosts/boot_machine" "$dir/$1" "$space-$1-$boots" \
         >"$dir/$1/log" 2>&1 &
     booted[$1]=$!
 }
@@ -122,7 +122,7 @@ on() {
     shift
     systemd=$(pgrep -P "${booted[$host]}") || { say "$host is off: $(cat "$dir/$host/log")" >&2; return 1; }
     [ $# -gt 0 ] || set -- sh -e
-    "$root/t/lib/confined" nsenter -m -p -u -i -n -C -t "$systemd" -- \
+    "$root/t/lib/hosts/confined" nsenter -m -p -u -i -n -C -t "$systemd" -- \
         env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "$@"
 }
 

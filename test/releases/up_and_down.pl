@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use PgHaHost;
 use Digest::MD5 qw(md5_hex);
 use PgHaManualHosts;

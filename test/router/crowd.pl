@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaCrowd.pm: thousands of clients share a pool while the primary is killed again and again.
+# The long run of t/lib/clients/PgHaCrowd.pm: thousands of clients share a pool while the primary is killed again and again.
 # Started by scripts/soak pool. Prints a table.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench", $FindBin::Bin;
 use Bench qw(header);
 use Figures qw(row thousands);
 use File::Spec;

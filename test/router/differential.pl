@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaDifferential.pm. Started by scripts/soak differential. Prints each conversation that has
+# The long run of t/lib/judges/PgHaDifferential.pm. Started by scripts/soak differential. Prints each conversation that has
 # differed, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), $FindBin::Bin;
 use File::Spec;
 use Getopt::Long;
 use PgHaDifferential;

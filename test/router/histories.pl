@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaHistories.pm. Started by scripts/soak histories. Prints each history that PostgreSQL could
+# The long run of t/lib/judges/PgHaHistories.pm. Started by scripts/soak histories. Prints each history that PostgreSQL could
 # not have produced, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use File::Basename qw(basename);
 use File::Spec;
 use Getopt::Long;

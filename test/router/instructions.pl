@@ -7,7 +7,7 @@ use strict;
 use warnings;
 use feature qw(state);
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench", $FindBin::Bin;
 use Bench qw(header options pgbench);
 use Figures qw(row thousands);
 use List::Util qw(pairs sum0);

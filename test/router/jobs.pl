@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), $FindBin::Bin;
 use File::Spec;
 use Getopt::Long;
 use JSON::PP qw(decode_json);

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaApplicationJudge.pm. Started by scripts/soak leaders. Prints what each application with
+# The long run of t/lib/judges/PgHaApplicationJudge.pm. Started by scripts/soak leaders. Prints what each application with
 # a finding has seen, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use File::Spec;
 use Getopt::Long;
 use PgHaApplicationJudge;

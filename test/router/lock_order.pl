@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaLockOrderJudge.pm. Started by scripts/soak lock-order. Prints both traces of each
+# The long run of t/lib/judges/PgHaLockOrderJudge.pm. Started by scripts/soak lock-order. Prints both traces of each
 # difference, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use File::Spec;
 use Getopt::Long;
 use PgHaLockOrderJudge;

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench", $FindBin::Bin;
 use Bench qw(cpu_us figure header in_turn options pgbench resident_bytes);
 use Figures qw(median row sorted thousands);
 use IO::Socket::INET;

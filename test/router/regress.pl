@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench";
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench";
 use Figures qw(row);
 use File::Spec;
 use Getopt::Long;

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaStateJudge.pm. Started by scripts/soak session-state. Prints a short script for each
+# The long run of t/lib/judges/PgHaStateJudge.pm. Started by scripts/soak session-state. Prints a short script for each
 # difference, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use File::Spec;
 use Getopt::Long;
 use PgHaStateJudge;

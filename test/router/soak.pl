@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
+use lib glob("$FindBin::Bin/../../t/lib/*"), "$FindBin::Bin/../bench", $FindBin::Bin;
 use Figures qw(row thousands);
 use File::Spec;
 use Getopt::Long;

@@ -11,7 +11,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib $FindBin::Bin, "$FindBin::Bin/../../t/lib";
+use lib $FindBin::Bin, glob("$FindBin::Bin/../../t/lib/*");
 use if scalar(grep { $_ eq '--power' } @ARGV), 'PgHaMounts';
 use ChaosRouters;
 use Getopt::Long;

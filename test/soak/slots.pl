@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/PgHaSlotJudge.pm, or with --measure that of t/lib/PgHaSlotTimes.pm. Started by scripts/soak
+# The long run of t/lib/judges/PgHaSlotJudge.pm, or with --measure that of t/lib/judges/PgHaSlotTimes.pm. Started by scripts/soak
 # slots. Prints a line for each fault, and exits with status 1 after a finding.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use File::Spec;
 use Getopt::Long qw(GetOptions);
 use PgHaSlotJudge;

@@ -6,7 +6,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use PgHaMounts;
 use Digest::MD5 qw(md5_hex);
 use PgHaSafety;

@@ -6,7 +6,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib glob "$FindBin::Bin/../../t/lib/*";
 use JSON::PP qw(decode_json);
 use PgHaAge qw(aged);
 use PgHaRoutedClients;

@@ -10,7 +10,7 @@ use warnings;
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use JSON::PP;
-use lib dirname(abs_path(__FILE__)) . '/../../test/compare';
+use lib dirname(abs_path(__FILE__)) . '/../../../test/compare';
 use PgHaCluster;
 use PgHaCtl;
 use PgHaLedger;

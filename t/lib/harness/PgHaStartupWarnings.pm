@@ -55,7 +55,7 @@ sub unexpected_in {
             push @found, "the startup process has warned in $log: $text" if !any { $text =~ $_ } @expected;
         }
     }
-    my $hint = 'if that is intended, call expect_startup_warning(qr/.../) of t/lib/PgHaStartupWarnings.pm';
+    my $hint = 'if that is intended, call expect_startup_warning(qr/.../) of t/lib/harness/PgHaStartupWarnings.pm';
     return map { "$_ ($hint)" } @found;
 }
 

@@ -36,7 +36,7 @@ for bindir; do
     [ ! -d "$stage/usr" ] || (cd "$stage" && find usr -type f -name 'pg_ha*' -exec cp --parents -t "$programs" {} +)
 done
 install -t "$programs/usr/bin" "$tree/debian/pg_hactl" "$witness" "$(command -v pgbackrest)"
-install "$tree/t/lib/plain_ssh" "$programs/usr/bin/ssh"
+install "$tree/t/lib/hosts/plain_ssh" "$programs/usr/bin/ssh"
 install -D -t "$programs/generators" /lib/systemd/system-generators/postgresql-generator
 cp "$tree/src/witness/pg_ha_witness.service.in" "$programs"
 END
@@ -75,7 +75,7 @@ sub new {
     make_path($dir);
     must_run(qw(mount -t tmpfs -o mode=755 none), $dir);
     must_run(qw(unshare --mount sh -ec), 'mount -t cgroup2 none "$0"; mkdir "$0/$1"', $dir, $group);
-    must_run('sh', '-ec', $install_programs, 'sh', "$dir/programs", "$lib/../..",
+    must_run('sh', '-ec', $install_programs, 'sh', "$dir/programs", "$lib/../../..",
         PgHaCluster::tree('build/pg_ha_witness'), bindirs());
     make_path(map { "$dir/programs/usr/lib/postgresql/$_" } $self->majors);
     PgHaCluster::write_file("$dir/programs/hosts",

@@ -11,7 +11,7 @@ use File::Temp qw(tempdir);
 use PgHaCluster;
 use PgHaTimeouts qw(scaled);
 
-my $root = abs_path(dirname(__FILE__) . '/../..');
+my $root = abs_path(dirname(__FILE__) . '/../../..');
 
 sub root { return $root; }
 
@@ -31,7 +31,7 @@ sub file {
     my ($self, $name, $code) = @_;
     my $path = "$self->{dir}/cases/$name.pl";
     PgHaCluster::write_file($path, <<"END");
-use lib '$root/t/lib';
+use lib glob '$root/t/lib/*';
 use PgHaSafety;
 use Test::More;
 open my \$runs, '>>', "\$0.runs" or die;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # One run of a gray case or of its control: the clients, the fault and the measurements. It judges nothing.
-# t/lib/gray_trial gives it a process and namespaces of its own.
+# t/lib/judges/gray_trial gives it a process and namespaces of its own.
 package PgHaGrayTrial;
 
 use strict;

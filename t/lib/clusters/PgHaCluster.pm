@@ -37,7 +37,7 @@ my %built;                 # programs of the build directory: a second cluster m
 my @clusters;
 my $test = $$;             # not a child that it forks
 
-my $tree = dirname(abs_path(__FILE__)) . '/../..';    # of this repository
+my $tree = dirname(abs_path(__FILE__)) . '/../../..';    # of this repository
 
 # Tests take what users take: commands from the documents, scripts from contrib/.  Root's files can't be read later, so scripts/test
 # has a copy of these, and one of the build's programs.
