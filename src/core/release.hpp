@@ -13,8 +13,7 @@ namespace pg_ha {
 inline constexpr int oldest_release_number = 10600;
 
 // `release` is as exact as the evidence, such as "1.5" or "1.3 or earlier".
-inline std::string too_old(const std::string &who, const std::string &release)
-{
+inline std::string too_old(const std::string &who, const std::string &release) {
     return who + " runs pg_ha " + release + ", and pg_ha " + library_version + " works only beside 1.6 or later";
 }
 

@@ -12,6 +12,7 @@
 #include "codec.hpp"
 
 #include "codec_parts.hpp"
+#include "core/release.hpp"
 #include "core/settings.hpp"
 #include "outside.hpp"
 
@@ -487,6 +488,23 @@ std::string encode(const Message &message) {
     out.set_term(raw(message.term));
     std::visit([&out](const auto &body) { put(out, body); }, message.body);
     return reused.serialize();
+}
+
+std::string release_before_1_6(std::string_view message, bool sender_has_data) {
+    wire::Message in;
+    if (!in.ParseFromArray(message.data(), static_cast<int>(message.size())) || !(in.has_heartbeat() || in.has_heartbeat_reply()))
+        return "";
+    const wire::MemberReport &report = in.has_heartbeat() ? in.heartbeat().self() : in.heartbeat_reply().self();
+    if (!report.keeps_record())
+        return "1.0";
+    if (sender_has_data && !report.has_fitness())
+        return "1.1";
+    Outside outside;
+    if (!get(in.has_heartbeat() ? in.heartbeat().outside() : in.heartbeat_reply().outside(), outside))
+        return "";
+    // A witness reports no version, and a server reports none before its first sample.
+    const double number = outside.resources[Resource::pg_ha_version];
+    return number < oldest_release_number ? "1." + std::to_string(static_cast<int>(number) / 100 % 100) : "";
 }
 
 std::optional<Message> decode_message(std::string_view bytes) {

@@ -16,6 +16,9 @@ inline constexpr std::size_t frame_bytes_max = 64 * 1024;
 std::string encode(const Message &message);
 std::optional<Message> decode_message(std::string_view bytes);
 
+// Returns the sender's release if this message proves that it is before 1.6, and otherwise an empty string.
+std::string release_before_1_6(std::string_view message, bool sender_has_data);
+
 std::string encode(const DurableState &state);
 std::optional<DurableState> decode_state(std::string_view bytes);
 

@@ -12,8 +12,9 @@
 
 namespace pg_ha {
 
+// Releases up to 1.6 know only version 1, so their greetings cannot be told apart. Version 2 has the same messages.
 inline constexpr std::uint32_t protocol_version_min = 1;
-inline constexpr std::uint32_t protocol_version_max = 1;
+inline constexpr std::uint32_t protocol_version_max = 2;
 inline constexpr std::size_t handshake_bytes_max = 1024;
 
 struct Greeting {

@@ -104,12 +104,12 @@ void Inbound::greeted(std::string_view payload) {
         channel_->close();
         return;
     }
-    HandshakeRefusal refusal = judge(network.greeting(), *theirs);
+    HandshakeRefusal refusal = network.judge_peer(*theirs);
     if (refusal == HandshakeRefusal::none && !network.expects(*channel_))
         refusal = HandshakeRefusal::certificate;
     if (refusal == HandshakeRefusal::none && listener_.has_duplicate(*theirs))
         refusal = HandshakeRefusal::duplicate;
-    channel_->queue(encode(HandshakeAnswer{refusal, network.greeting()}));
+    channel_->queue(encode(network.answer_to(*theirs, refusal)));
     if (refusal == HandshakeRefusal::none) {
         peer_ = *theirs;
         last_heard_ = SteadyClock::now();

@@ -129,7 +129,7 @@ void Link::greeted(std::string_view payload) {
     HandshakeRefusal refusal = answer->refusal;
     const bool theirs = refusal != HandshakeRefusal::none;
     if (!theirs)
-        refusal = judge(mine, answer->from);
+        refusal = network_.judge_peer(answer->from);
     if (refusal == HandshakeRefusal::itself && answer->from.nonce == mine.nonce) {
         found(answer->from);
         rest(State::itself);
@@ -186,7 +186,6 @@ void Link::rest(State state) {
     });
 }
 
-// The peer is there, but no peer of ours.
 void Link::refused(const std::string &what) {
     network_.log(NetLogLevel::warning, "refused/" + address(), "no link to peer " + describe() + ": " + what);
     if (channel_)

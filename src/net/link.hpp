@@ -34,6 +34,8 @@ public:
     void prove_anew();
     // The peer's inbound link was closed by its kernel: find out what that means.
     void suspect();
+    // The peer is there, but no peer of ours: says why, and dials again after a pause.
+    void refused(const std::string &what);
     void suggest(const boost::asio::ip::address &address) { resolver_.suggest(address); }
     // See Runtime::address_of().
     std::string address_of_name();
@@ -71,7 +73,6 @@ private:
     void rest(State state);
     void established_lost(const Closure &closure);
     void wait_and_dial(Duration delay, bool last_address_failed);
-    void refused(const std::string &what);
     void not_taken(const std::string &refusal);
     void probe();
     void gone();

@@ -7,6 +7,7 @@
 #include "inbound.hpp"
 #include "link.hpp"
 
+#include "core/release.hpp"
 #include "driver/codec.hpp"
 
 #include <fcntl.h>
@@ -141,6 +142,8 @@ bool Network::expects(const Channel &channel) const {
 }
 
 std::string Network::explain_refusal(HandshakeRefusal refusal, const Greeting &theirs, const Channel &channel) const {
+    if (const std::string release = old_release_of(theirs); !release.empty())
+        return too_old(theirs.name, release) + ". " + too_old_hint;
     const std::string hosts = refusal == HandshakeRefusal::certificate ? " It is for " + hosts_of(channel.certificate()) + "." : "";
     return explain(refusal, greeting_, theirs) + hosts;
 }
@@ -229,6 +232,40 @@ void Network::peer_gone(NodeId peer, const std::string &name) {
         callbacks_.peer_gone(peer);
 }
 
+// ---- releases before 1.6 -------------------------------------------------------------------------
+
+std::string Network::old_release_of(const Greeting &peer) const {
+    const auto old = old_processes_.find(peer.id);
+    return old != old_processes_.end() && old->second.nonce == peer.nonce ? old->second.release : "";
+}
+
+HandshakeRefusal Network::judge_peer(const Greeting &peer) const {
+    return old_release_of(peer).empty() ? judge(greeting_, peer) : HandshakeRefusal::version;
+}
+
+// An old release logs the two ranges of versions as the reason, so they must not overlap.
+HandshakeAnswer Network::answer_to(const Greeting &peer, HandshakeRefusal refusal) const {
+    HandshakeAnswer answer{refusal, greeting_};
+    if (!old_release_of(peer).empty())
+        answer.from.version_min = protocol_version_max;
+    return answer;
+}
+
+// Only a heartbeat shows the release. The core never gets that one, and the links end: to the protocol, that is a partition.
+bool Network::refuses_release(const Greeting &peer, std::string_view payload) {
+    if (peer.version_max >= protocol_version_max)
+        return false;
+    if (std::string release = release_before_1_6(payload, peer.system_identifier != 0); !release.empty())
+        old_processes_[peer.id] = {peer.nonce, std::move(release)};
+    if (old_release_of(peer).empty())
+        return false;
+    const std::vector<std::shared_ptr<Link>> links = links_;
+    for (const std::shared_ptr<Link> &link : links)
+        if (link->established() && link->peer_greeting().nonce == peer.nonce)
+            link->refused("refused by this node: " + explain_refusal(HandshakeRefusal::version, peer, *link->channel()));
+    return true;
+}
+
 // ---- messages ------------------------------------------------------------------------------------
 
 std::shared_ptr<Channel> Network::route(NodeId peer) {
@@ -256,6 +293,8 @@ void Network::send(const Message &message) {
 }
 
 bool Network::receive(const Greeting &peer, std::string_view payload) {
+    if (refuses_release(peer, payload))
+        return false;
     std::optional<Message> message = decode_message(payload);
     if (!message) {
         log_.log(NetLogLevel::debug, {}, "message from peer \"" + peer.name + "\" not understood");

@@ -13,6 +13,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 
+#include <map>
 #include <random>
 
 namespace pg_ha {
@@ -61,6 +62,9 @@ public:
     void log_stranger(NetLogLevel level, const std::string &key, const std::string &line) { strangers_log_.log(level, key, line); }
     void forget_log(const std::string &key) { log_.forget(key); }
     std::uint32_t random() { return random_(); }
+    // May this peer have a link, as far as its greeting and its earlier messages show?
+    HandshakeRefusal judge_peer(const Greeting &peer) const;
+    HandshakeAnswer answer_to(const Greeting &peer, HandshakeRefusal refusal) const;
     // A frame from an established channel whose handshake named `peer`.  False: it broke the rules; close it.
     bool receive(const Greeting &peer, std::string_view payload);
     const Link *established_link(NodeId peer) const;
@@ -78,6 +82,15 @@ private:
     void start_tick();
     void dial_wanted();
     std::shared_ptr<Channel> route(NodeId peer);
+    // Returns the release of this process of a peer if that is too old, and otherwise an empty string.
+    std::string old_release_of(const Greeting &peer) const;
+    bool refuses_release(const Greeting &peer, std::string_view payload);
+
+    // The process of a peer that has proven to be older than 1.6. After an update, the peer has another nonce.
+    struct OldProcess {
+        std::uint64_t nonce = 0;
+        std::string release;
+    };
 
     const NetCallbacks &callbacks_;
     const NetOptions options_;
@@ -89,6 +102,7 @@ private:
     std::vector<std::shared_ptr<Channel>> spare_; // memory for flush_dirty
     std::vector<Member> members_;
     std::vector<Endpoint> seeds_;
+    std::map<NodeId, OldProcess> old_processes_;
     std::vector<std::shared_ptr<Link>> links_;
     std::shared_ptr<Listener> listener_;
     boost::asio::steady_timer tick_;

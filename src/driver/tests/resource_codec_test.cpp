@@ -37,6 +37,31 @@ TEST(ResourceCodec, TheReportOfALargeHostIsSmall) {
     EXPECT_LE(heartbeat_with(report).size() - heartbeat_with({}).size(), 75U);
 }
 
+TEST(ResourceCodec, OnlyProofMakesAReleaseTooOld) {
+    const auto of_version = [](double number) {
+        ResourceReport report;
+        report.set(Resource::pg_ha_version, number);
+        wire::Message message;
+        EXPECT_TRUE(message.ParseFromString(heartbeat_with(report)));
+        message.mutable_heartbeat()->mutable_self()->set_keeps_record(true);
+        message.mutable_heartbeat()->mutable_self()->mutable_fitness();
+        return message;
+    };
+    EXPECT_EQ(release_before_1_6(of_version(10200).SerializeAsString(), true), "1.2");
+    EXPECT_EQ(release_before_1_6(of_version(10501).SerializeAsString(), true), "1.5");
+    EXPECT_EQ(release_before_1_6(of_version(10600).SerializeAsString(), true), "");
+    wire::Message unknown = of_version(NAN);
+    EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), true), "");
+    unknown.mutable_heartbeat()->mutable_self()->clear_fitness();
+    EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), true), "1.1");
+    EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), false), "") << "no witness has a fitness";
+    unknown.mutable_heartbeat()->mutable_self()->clear_keeps_record();
+    EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), false), "1.0");
+    unknown.mutable_vote_request();
+    unknown.clear_heartbeat();
+    EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), true), "");
+}
+
 TEST(ResourceCodec, ValuesOutOfRangeAreUnknownAndLaterOnesAreIgnored) {
     wire::Message message;
     ASSERT_TRUE(message.ParseFromString(heartbeat_with({})));

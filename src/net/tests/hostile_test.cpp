@@ -3,6 +3,8 @@
 // Strangers and peers that misbehave: they are cut off in time, cost little, and harm nobody else.
 #include "support.hpp"
 
+#include "driver/outside.hpp"
+
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -237,6 +239,57 @@ TEST(Hostile, NewerVersionIsRefusedWithAReason) {
     }));
     EXPECT_EQ(HandshakeRefusal::version, decode_answer(answers[0])->refusal);
     EXPECT_TRUE(n1.logged("no common protocol version")) << n1.dump();
+}
+
+// A data member of this release, with links in both directions. Its greeting is that of all releases up to 1.6.
+struct MemberOfRelease {
+    explicit MemberOfRelease(int release) : number(release) {
+        greeting.version_max = 1;
+        EXPECT_TRUE(answers.listen(port));
+        n1.open();
+        EXPECT_TRUE(until({&n1}, [&] { return answers.accept(); }));
+        EXPECT_TRUE(until({&n1}, [&] { return answers.handshake(); }));
+        EXPECT_TRUE(answers.send_frame(encode(HandshakeAnswer{HandshakeRefusal::none, greeting})));
+        EXPECT_TRUE(until({&n1}, [&] { return !n1.up.empty(); }));
+        dials = admitted_peer(n1, greeting);
+    }
+    void send_heartbeat() {
+        Message message = heartbeat(greeting.id, n1.options.self);
+        std::get<Heartbeat>(message.body).self.fitness.emplace();
+        Outside outside;
+        outside.resources.set(Resource::pg_ha_version, number);
+        outside_board().tell(outside);
+        EXPECT_TRUE(dials->send_frame(encode(message)));
+        outside_board().tell({});
+    }
+
+    const int number;
+    const std::uint16_t port = next_port();
+    Greeting greeting = greeting_of(2, "n2", 5);
+    RawPeer answers{fixed_secret()};
+    TestNode n1{1, next_port(), {port}};
+    std::unique_ptr<RawPeer> dials;
+};
+
+TEST(Hostile, AReleaseBefore16IsRefusedUntilItIsUpdated) {
+    MemberOfRelease old(10500);
+    old.send_heartbeat();
+    EXPECT_TRUE(cut_off(old.n1, *old.dials));
+    EXPECT_TRUE(cut_off(old.n1, old.answers));
+    EXPECT_TRUE(old.n1.received.empty());
+    const std::string text = "n2 runs pg_ha 1.5, and pg_ha 2.0 works only beside 1.6 or later. Update all members";
+    EXPECT_TRUE(old.n1.logged(text)) << old.n1.dump();
+    EXPECT_NE(old.n1.runtime.refusal_at({"127.0.0.1", old.port}).find(text), std::string::npos);
+    EXPECT_EQ(admitted_peer(old.n1, old.greeting), nullptr);
+    ++old.greeting.nonce;
+    EXPECT_NE(admitted_peer(old.n1, old.greeting), nullptr);
+}
+
+TEST(Hostile, Release16IsNotRefused) {
+    MemberOfRelease member(10600);
+    member.send_heartbeat();
+    EXPECT_TRUE(until({&member.n1}, [&] { return member.n1.heard_from(2); }));
+    EXPECT_FALSE(member.n1.warned()) << member.n1.dump();
 }
 
 // The secret that proved it is removed between TLS and the greeting.

@@ -332,7 +332,7 @@ void NodeWorker::write_status() {
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));
         note_witness_certificate(runtime_, driver()->durable().configuration.members);
         for (MemberStatus &member : status.members)
-            if (const std::string refusal = runtime_.refusal_at(member.member.peer); !refusal.empty() && member.liveness == Liveness::unreachable) {
+            if (const std::string refusal = runtime_.refusal_at(member.member.peer); !refusal.empty() && member.liveness != Liveness::alive) {
                 member.report.reason = "its address answers, but " + refusal;
                 member.reason_codes += member.reason_codes.empty() ? "link_refused" : ",link_refused";
             }
