@@ -18,7 +18,7 @@ public:
     // No primary is stopping.
     CleanStop() = default;
 
-    // `wal_end` has no LSN if the primary does not report one, as before release 1.3.
+    // `wal_end` has no LSN if the primary does not report one.
     CleanStop(Position wal_end, Instant now);
 
     // Extends the wait if WAL is outstanding and the primary answers on the WAL stream.

@@ -66,7 +66,7 @@ struct Configuration {
     bool lease_learned = false;        // ... at most: the primary asks for less where no voter was silent for long
     NodeId recorded_by = NodeId::none; // the primary of the version's term
     bool paused = false;               // by an operator: nobody stands but who recorded this, or is told to
-    // Not set for the cluster yet: each node goes by its own setting, as release 1.0 does.
+    // Not set for the cluster yet: each node goes by its own setting.
     std::optional<Duration> heartbeat_interval{};
     std::optional<std::uint16_t> min_sync_standbys{};
     std::optional<std::int32_t> retention_mb{}, retention_s{}; // -1: no limit

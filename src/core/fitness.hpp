@@ -176,11 +176,10 @@ struct Fitness {
     // The expected time from winning an election to accepting writes.
     Duration promotion_time{0};
 
-    // See Probes. A release before 1.6 tests no flush, and never sets this.
+    // See Probes.
     bool flush_unproven = false;
 
-    // See Probes. It is no defect, but a restart may have made the member forget one. A release before 1.6 never sets
-    // it.
+    // See Probes. It is no defect, but a restart may have made the member forget one.
     bool schema_unchecked = false;
 
     // See Probes. Release 1.6 sends only the defect lacks_slots.

@@ -125,13 +125,12 @@ void Keepalive::send_round(Instant now, Outputs &out) {
     round_due_ = now + member_.interval;
 }
 
-// A member of release 1.0 does not report its hold-off.
 void Keepalive::count_reply(NodeId from, const HeartbeatReply &reply, Instant now) {
-    if (!reply.follows || !reply.promised || reply.sent < began_ || reply.sent > now)
+    if (!reply.follows || reply.sent < began_ || reply.sent > now)
         return;
     HeartbeatReply certain = reply;
-    certain.promised = std::min(*reply.promised, member_.heartbeat.promise);
-    primary_->contact->count(from, certain, primary_->asked_hold_off, member_.peers->last_without_promise, true, now);
+    certain.promised = std::min(reply.promised, member_.heartbeat.promise);
+    primary_->contact->count(from, certain, primary_->asked_hold_off, member_.peers->last_without_promise, now);
 }
 
 void Keepalive::renew_lease(Instant now, Outputs &out) const {

@@ -119,7 +119,6 @@ struct MemberReport {
     RecoveryParameters parameters{};
     std::vector<RejoinSeen> rejoins; // primary only
     bool reads_only = false;         // its operator wants no vote of it, and no commit to wait for it
-    bool keeps_record = false;       // also what it does not know of it; release 1.0 does not
     std::string zone{};              // where it is; <= 63 bytes
     bool two_zones = false;          // primary only: each commit reaches another zone than its own
     bool cannot_save = false;        // its state: it can neither vote nor be elected
@@ -127,7 +126,7 @@ struct MemberReport {
     // Its settings allow it to become the primary. Without a primary the configuration cannot record that.
     bool may_lead = false;
 
-    // Its verdict on itself. Absent from a witness, and from releases before 1.2.
+    // Its verdict on itself. Absent from a witness.
     std::optional<Fitness> fitness{};
 
     // Its connection probes of other members.
@@ -168,7 +167,7 @@ struct HeartbeatReply {
     MemberReport self;
     std::vector<MemberReport> table{}; // both as in a heartbeat, but in large clusters only
     std::vector<Rumour> rumours{};
-    std::optional<Duration> promised{}; // so long the sender will vote for nobody else; none: it runs release 1.0
+    Duration promised{0}; // so long the sender will vote for nobody else
 
     // The sender is writing its state file, and has only extended its vote hold-off.
     bool from_keepalive = false;

@@ -61,8 +61,7 @@ Outputs Node::start(Instant now) {
         n.enter_office();
         n.durable.writes_on = n.saves.undo.durable.writes_on = n.local.position.timeline; // as a rule it says so already
         n.office->since = now;
-        n.office->lease_since = n.configuration().version; // members may have older ones
-        if (alone)                                         // nobody can have been elected meanwhile, but an operator may have forced somebody
+        if (alone) // nobody can have been elected meanwhile, but an operator may have forced somebody
             for (const Member &member : n.configuration().members)
                 if (member.id != n.durable.self)
                     n.contact.unasked.insert(member.id);

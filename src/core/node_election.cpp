@@ -169,8 +169,8 @@ Refusal Node::Impl::refusal_before_gate(NodeId candidate, const VoteRequest &req
 
 // In asynchronous mode nobody else's position protects commits; the candidate may at most miss what
 // the operator allows of the primary's last known position.
-bool Node::Impl::behind(NodeId candidate, const VoteRequest &request) const {
-    if (lacks_known_commit(request.position, durable.self) || would_miscount_vote(candidate, request))
+bool Node::Impl::behind(const VoteRequest &request) const {
+    if (lacks_known_commit(request.position, durable.self))
         return true;
     if (planted(Bug::lsn_without_timeline))
         return request.position.lsn < local.position.lsn;
@@ -219,7 +219,7 @@ void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (!acts() && primary_resigned(request.resigned))
         note_resigned(request.resigned, Resign{}, {LossCause::resigned, "the primary resigned, according to " + name_of(candidate)});
     Refusal refusal = refusal_before_gate(candidate, request);
-    if (refusal == Refusal::none && behind(candidate, request) && !overlooks_position_of(candidate))
+    if (refusal == Refusal::none && behind(request) && !overlooks_position_of(candidate))
         refusal = Refusal::position_behind;
     if (refusal == Refusal::position_behind)
         election.candidate_lacks_wal_until = now + lease() + stand_in_after; // it is given that time first
@@ -341,7 +341,7 @@ void Node::Impl::decide_vote() {
     campaign.vote.reset();
     if (vote.request.term < durable.term)
         return;
-    if (behind(vote.candidate, vote.request) && !overlooks_position_of(vote.candidate)) {
+    if (behind(vote.request) && !overlooks_position_of(vote.candidate)) {
         answer_vote(vote.candidate, vote.request, Refusal::position_behind);
         return;
     }

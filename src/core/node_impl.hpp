@@ -89,8 +89,6 @@ struct Node::Impl : Decisions {
     // What the record says holds for all members; a node's own settings only where it says nothing.
     Duration lease() const { return configuration().lease > Duration{0} ? configuration().lease : settings.lease_duration; }
     Duration asked_promise() const { return acts() && contact.promise > Duration{0} ? std::min(contact.promise, lease()) : lease(); }
-    // A primary of release 1.0 goes by its own setting, which the record that we have may not say yet.
-    Duration promised_lease() const { return does_not_keep_record().empty() ? lease() : std::max(lease(), settings.lease_duration); }
     Duration heartbeat_interval() const {
         return std::min(configuration().heartbeat_interval.value_or(settings.heartbeat_interval), lease() / heartbeats_per_lease);
     }
@@ -157,7 +155,6 @@ struct Node::Impl : Decisions {
     // node_wal.cpp
     const LocalState &state_of(NodeId id) const;
     bool lacks_known_commit(Position candidate, NodeId voter) const;
-    bool would_miscount_vote(NodeId candidate, const VoteRequest &request) const;
     std::set<NodeId> sure_of_commits(const std::set<NodeId> &voters) const;
     std::string wal_obstacle(const std::set<NodeId> &voters, Instant at) const;
     std::string damage_text() const;
@@ -196,7 +193,7 @@ struct Node::Impl : Decisions {
     void on_vote_request(NodeId candidate, const VoteRequest &request);
     void answer_again();
     Refusal refusal_before_gate(NodeId candidate, const VoteRequest &request) const;
-    bool behind(NodeId candidate, const VoteRequest &request) const;
+    bool behind(const VoteRequest &request) const;
     bool lags(Position position) const;
     bool lags_behind_own_wal(Position position) const;
     bool just_restarted() const {
@@ -280,7 +277,6 @@ struct Node::Impl : Decisions {
     std::string obstacle_to(const SettingsWanted &command, Instant at) const;
     std::string obstacle_to(const FenceWanted &command, Instant at) const;
     std::string commits_need(const Member &member) const;
-    std::string does_not_keep_record() const;
     Duration majority_rtt() const;
     void want_settings(const SettingsWanted &wanted);
     void consider_own_settings(const Settings &old);

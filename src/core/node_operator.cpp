@@ -158,8 +158,6 @@ std::string Node::Impl::obstacle_to(const FenceWanted &wanted, Instant at) const
         return member->name + " is the primary: switch over first";
     if (member->kind == MemberKind::witness)
         return member->name + " is a witness, which has no data";
-    if (const std::string old = does_not_keep_record(); !old.empty())
-        return old + " runs release 1.0, which cannot store this: update that server first";
     const std::vector<NodeId> &set = configuration().sync.set;
     const auto stay = std::ranges::count_if(set, [&](NodeId id) {
         return id == durable.self || (id != member->id && peers.connected.contains(id) && liveness(id, at) == Liveness::alive);

@@ -6,16 +6,16 @@
 namespace pg_ha {
 
 void Contact::count(NodeId voter, const HeartbeatReply &reply, Duration asked, Instant last_without_promise,
-                    bool for_this_lease, Instant now) {
+                    Instant now) {
     heard.answered(voter, reply.sent);
     unasked.erase(voter);
     // A shorter lease may have cut the hold-off for an earlier heartbeat, or for one of the same moment.
-    if (reply.sent <= promises_cut || !for_this_lease)
+    if (reply.sent <= promises_cut)
         return;
     if (reply.sent <= last_without_promise && !planted(Bug::lease_without_promise))
         return;
-    const bool may_be_shorter = reply.promised && !planted(Bug::longer_lease_at_once);
-    const Duration missing = may_be_shorter ? std::max(asked - *reply.promised, Duration{0}) : Duration{0};
+    const Duration missing =
+        planted(Bug::longer_lease_at_once) ? Duration{0} : std::max(asked - reply.promised, Duration{0});
     leases.answered(voter, (planted(Bug::lease_from_receipt) ? now : reply.sent) - missing);
 }
 

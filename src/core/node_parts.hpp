@@ -233,7 +233,6 @@ struct Office {
     std::optional<MembershipStep> postgres_first; // waiting for PostgreSQL, then for members to catch up
     std::optional<Lsn> catch_up_to;
     Wishes wishes;
-    Version lease_since; // who has stored this record, or a later one, promises the lease of now
     std::optional<Handover> handover;
     StandIn stand_in;
 
@@ -285,7 +284,7 @@ struct Contact {
     std::set<NodeId> replaced; // by applicants of the same name
 
     // Takes the reply of a voter that follows this primary. `asked` is the vote hold-off that the primary asks for.
-    void count(NodeId voter, const HeartbeatReply &reply, Duration asked, Instant last_without_promise, bool for_this_lease, Instant now);
+    void count(NodeId voter, const HeartbeatReply &reply, Duration asked, Instant last_without_promise, Instant now);
 
     // True if a majority has answered within a lease, or the election was that recent.
     bool hears_majority(const Configuration &configuration, NodeId self, Instant round_sent, Instant elected, Duration lease, Instant now) const;

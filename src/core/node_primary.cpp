@@ -30,7 +30,6 @@ MemberReport Node::Impl::own_report(bool with_links) {
     report.reason = reason_now(now).substr(0, 200);
     report.parameters = settings.parameters;
     report.reads_only = settings.reads_only;
-    report.keeps_record = true;
     report.zone = settings.zone;
     report.two_zones = two_zones();
     report.cannot_save = saves.doubtful || health.data_directory_fails;
@@ -114,8 +113,7 @@ void Node::Impl::on_heartbeat_reply(const Message &message, const HeartbeatReply
         return; // it answers the process before this one, which has lost its lease
     if (office->handover)
         office->handover->note_reply(message.from, reply, now);
-    const bool for_this_lease = reply.promised || reply.config_version >= office->lease_since || planted(Bug::longer_lease_at_once);
-    contact.count(message.from, reply, asked_promise(), peers.last_without_promise, for_this_lease, now);
+    contact.count(message.from, reply, asked_promise(), peers.last_without_promise, now);
     if (!contact.asks_promise) {
         consider_contact();
         if (contact.asks_promise)
@@ -267,15 +265,12 @@ void Node::Impl::first_record(const Ballot &won) {
 // the old record and the new one (I9).
 void Node::Impl::record(Configuration next, const std::string &why) {
     const Duration before = lease(), promise_before = asked_promise();
-    const bool first = configuration().version.term != durable.term; // who votes for it may know an older one
     office->voted_alone = votes_alone();
     next.version = {durable.term, configuration().version.index + 1};
     next.recorded_by = durable.self;
     durable.configuration = std::move(next);
     office->record_in_force = false;
     persist();
-    if (first || lease() > before)
-        office->lease_since = configuration().version;
     if (lease() < before)
         contact.promises_cut = now;
     promise_changed(promise_before);

@@ -19,17 +19,6 @@ std::string in_ms(Duration time) { return std::to_string(time / std::chrono::mil
 
 } // namespace
 
-// Release 1.0 would store and pass on a record without the fields that it does not know.  Who was never heard is not asked:
-// what it would lose makes settings as they were, and is no danger.
-std::string Node::Impl::does_not_keep_record() const {
-    for (const Member &member : configuration().members) {
-        const MemberTable::Row *row = peers.table.find(member.id);
-        if (member.id != durable.self && row && row->report.id != NodeId::none && !row->report.keeps_record)
-            return member.name;
-    }
-    return "";
-}
-
 // By default, three servers require a standby, whether they are reachable or not. A server that will get a vote counts
 // already, so that the minimum holds while a voter is replaced. Beside a voting witness only voters count, because that
 // cluster is meant to outlast the loss of all but one of its servers.
@@ -87,10 +76,6 @@ std::string Node::Impl::obstacle_to(const SettingsWanted &wanted, Instant) const
         return "commits would wait forever: the cluster has " + std::to_string(others) + (others == 1 ? " standby" : " standbys") + ", not " + std::to_string(standbys);
     if (wanted.min_sync_standbys == by_members && settings.min_sync_standbys != by_members)
         return "the configuration of " + settings.node_name + " sets pg_ha.min_sync_standbys: remove that line, and reload";
-    const std::string old = does_not_keep_record();
-    const SettingsWanted kept_by_1_0{.lease = wanted.lease, .lease_learned = wanted.lease_learned, .synchronous = wanted.synchronous};
-    if (!old.empty() && (wanted.lease_learned.value_or(false) || wanted != kept_by_1_0))
-        return old + " runs release 1.0, which cannot store this: update that server first";
     return "";
 }
 

@@ -168,9 +168,9 @@ void Node::Impl::promise(Duration asked) {
     const bool more_than_least = asked > heartbeats_per_lease * voters_interval();
     if (more_than_least && now - started < settings.learns_for)
         peers.silences.told(asked, lease(), now);
-    promised.length = asked > Duration{0} ? std::min(asked, promised_lease()) : promised_lease();
+    promised.length = asked > Duration{0} ? std::min(asked, lease()) : lease();
     // An earlier promise may have been longer, but never than the lease of now.
-    promised.until = std::clamp(promised.until, now + promised.length, now + promised_lease());
+    promised.until = std::clamp(promised.until, now + promised.length, now + lease());
     schedule_election();
 }
 
@@ -534,7 +534,7 @@ void Node::Impl::on_join(const Message &message, const JoinRequest &request) {
     for (const Member &member : configuration().members)
         if (!namesake && member.peer == applicant.peer && !configuration().find(applicant.id) &&
             (member.id == durable.self || liveness(member.id, now) == Liveness::alive)) {
-            reject(Rejection::name_in_use); // older releases know no other value for it
+            reject(Rejection::name_in_use); // release 1.6 knows no other value for it
             return;
         }
     if (!configuration().find(applicant.id) && configuration().members.size() >= settings.members_max) {

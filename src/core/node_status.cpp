@@ -154,7 +154,6 @@ void Node::Impl::warn_of_parameters(Status &status) const {
     }
 }
 
-// The pg_hactl of release 1.1 matches this text.
 void Node::Impl::tell_readers(Status &status) const {
     for (MemberStatus &row : status.members)
         if (row.report.reads_only && !row.is_primary) {

@@ -37,13 +37,6 @@ bool Node::Impl::lacks_known_commit(Position candidate, NodeId voter) const {
            !planted(Bug::evidence_ignored);
 }
 
-// Release 1.0 counts every granted vote toward the sync set, including one that vouches for nothing.
-bool Node::Impl::would_miscount_vote(NodeId candidate, const VoteRequest &request) const {
-    const MemberTable::Row *row = peers.table.find(candidate);
-    return !vote_covers_lost_wal(local, request.position) && row && row->report.id != NodeId::none &&
-           !row->report.keeps_record;
-}
-
 // Those of these voters whose votes would count toward the sync set (I11). Empty if none of them could be elected.
 std::set<NodeId> Node::Impl::sure_of_commits(const std::set<NodeId> &voters) const {
     std::optional<Position> best;

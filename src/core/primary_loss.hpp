@@ -41,7 +41,7 @@ struct PrimaryLoss {
     bool known() const { return cause != LossCause::unknown; }
 };
 
-// The loss of a primary that gave no other sign. Hooks written for release 1.1 match this text.
+// The loss of a primary that gave no other sign. The manual gives hooks this text.
 inline PrimaryLoss heartbeat_timeout_of(const std::string &primary) {
     return {LossCause::timeout, primary + " was silent"};
 }

@@ -10,10 +10,10 @@
 
 namespace pg_ha {
 
-// The evidence that heartbeats of every release carry.
+// The evidence that follows from the state of the WAL, and from the probes.
 FitnessEvidence evidence_from(const LocalState &state, const Probes &probes);
 
-// A release before 1.2 sends no verdict, and is judged by its WAL.
+// A report without a verdict, such as that of a witness, is judged by its WAL.
 Fitness verdict_in(const MemberReport &report);
 
 // True if the rival is fit, or alone has intact data, or has only a part of this member's serious defects.

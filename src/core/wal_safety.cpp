@@ -53,7 +53,6 @@ KeepReason reason_to_keep(const CommitEvidence &evidence, Position own, const Re
 }
 
 // All WAL of a streaming standby is in the primary's history, so evidence about any other history is void.
-// A primary of release 1.1 sends no evidence, and what is still true is kept.
 CommitEvidence evidence_following(const CommitEvidence &own, const CommitEvidence &of_primary, const History &history) {
     CommitEvidence next;
     for (const CommitEvidence &known : {own, of_primary}) {

@@ -283,13 +283,11 @@ void put(wire::Message &message, const HeartbeatReply &in) {
     put(*out.mutable_self(), in.self);
     put_news(out, in.table, in.rumours);
     put_outside(out);
-    if (in.promised)
-        out.set_promised_ns(in.promised->count());
+    out.set_promised_ns(in.promised.count());
 }
 
 bool get(const wire::HeartbeatReply &in, HeartbeatReply &out) {
-    if (!decode_instant(in.sent_ns(), out.sent) ||
-        (in.has_promised_ns() && !decode_promise(in.promised_ns(), out.promised.emplace())))
+    if (!decode_instant(in.sent_ns(), out.sent) || !decode_promise(in.promised_ns(), out.promised))
         return false;
     out.follows = in.follows();
     out.from_keepalive = in.from_keepalive();

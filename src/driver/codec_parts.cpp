@@ -279,7 +279,7 @@ void put(wire::MemberReport &out, const MemberReport &in) {
     out.set_replay_lag_ms(in.local.replay_lag_ms);
     out.set_unpromotable(!in.local.promotable);
     out.set_reads_only(in.reads_only);
-    out.set_keeps_record(in.keeps_record);
+    out.set_keeps_record(true); // without it, release 1.6 takes the sender for 1.0
     out.set_zone(in.zone);
     out.set_two_zones(in.two_zones);
     out.set_cannot_save(in.cannot_save);
@@ -342,7 +342,6 @@ bool get(const wire::MemberReport &in, MemberReport &out) {
     out.local.replay_lag_ms = in.replay_lag_ms();
     out.local.promotable = !in.unpromotable();
     out.reads_only = in.reads_only();
-    out.keeps_record = in.keeps_record();
     out.two_zones = in.two_zones();
     out.cannot_save = in.cannot_save();
     out.may_lead = in.may_lead();

@@ -198,10 +198,8 @@ void Checkers::promised(Host &host, const Message &message, const HeartbeatReply
         return;
     const Stored &primary = stored_[message.to];
     const bool of_this_run = reply.sent >= primary.started;
-    const Stored *own = stored_of(host, message.from);
-    const Duration lease = own && own->configuration.lease > Duration{0} ? own->configuration.lease : Duration{world_.options.lease};
     const Promise promise{message.term, of_this_run ? primary.incarnation : Incarnation::none, host.index,
-                          host.now() + reply.promised.value_or(lease), message.to, host.now()};
+                          host.now() + reply.promised, message.to, host.now()};
     const Instant before = std::exchange(promises_[{message.term, message.from}], promise).until;
     newest_promise_[message.from] = promise;
     for (int i = 0; promise.until < before && i < world_.options.hosts; i++) // an operator has made the lease shorter

@@ -115,7 +115,7 @@ public:
         answer();
     }
     void answer() {
-        HeartbeatReply reply{now, true, node->durable().configuration.version, {}};
+        HeartbeatReply reply{now, true, node->durable().configuration.version, {}, {}, {}, lease_most};
         step(message(voter, in_term(), reply));
     }
 };

@@ -107,14 +107,6 @@ TEST_F(Fence, IsRefusedWhileCommitsHaveNobodyElse) {
     EXPECT_EQ(obstacle(n3), "another standby is unresponsive, and commits depend on n3: try again when that standby is back");
 }
 
-TEST_F(Fence, IsRefusedBesideAServerThatWouldForgetIt) {
-    lead();
-    MemberReport old = report(2, 1);
-    old.keeps_record = false;
-    hear(2, 1, HeartbeatReply{now, true, node->durable().configuration.version, old});
-    EXPECT_EQ(obstacle(n3), "n2 runs release 1.0, which cannot store this: update that server first");
-}
-
 TEST_F(Fence, AFencedMemberIsNoSuccessor) {
     settings.min_sync_standbys = 0;
     lead();

@@ -119,10 +119,10 @@ protected:
         for (const Instant end = now + time; now < end && role() == Role::primary; now += milliseconds(100)) {
             observe();
             step(Tick{});
-            hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, report_of_3()});
+            hear(3, 1, confirmation(now, disk.configuration.version, report_of_3()));
             MemberReport second = report(2, 1);
             second.fitness = standby_with(finding(Defect::write_failed));
-            hear(2, 1, HeartbeatReply{now, true, disk.configuration.version, second});
+            hear(2, 1, confirmation(now, disk.configuration.version, second));
         }
     }
     bool stood() const { return !sent<VoteRequest>().empty(); }
@@ -341,7 +341,7 @@ TEST_F(Verdicts, AStandbyCanMakeThePrimaryUnreachableWithOrWithoutAStream) {
         MemberReport self = report_of_3();
         self.local.streaming = streams;
         self.connections = {{id(1), false}};
-        hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, self});
+        hear(3, 1, confirmation(now, disk.configuration.version, self));
         observe();
         EXPECT_TRUE(node->fitness().has(Defect::unreachable));
     }
@@ -351,7 +351,7 @@ TEST_F(Verdicts, AProbeFromBeforeThisStartCountsForNothing) {
     start_and_lead();
     MemberReport self = report_of_3();
     self.connections = {{id(1), false}};
-    hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, self});
+    hear(3, 1, confirmation(now, disk.configuration.version, self));
     observe();
     EXPECT_FALSE(node->fitness().has(Defect::unreachable));
 }

@@ -105,6 +105,7 @@ protected:
         HeartbeatReply reply;
         reply.sent = now;
         reply.follows = follows;
+        reply.promised = lease_most;
         reply.self.id = other;
         return reply;
     }

@@ -9,7 +9,7 @@ namespace {
 class NamedSwitchover : public Schedule {
 protected:
     void reply(unsigned from, std::uint64_t received, bool from_keepalive = false) {
-        HeartbeatReply said{now, true, disk.configuration.version, report(from, 1)};
+        HeartbeatReply said = confirmation(now, disk.configuration.version, report(from, 1));
         said.self.local.position = position(1, received);
         said.self.local.replayed = Lsn{1000};
         said.from_keepalive = from_keepalive;

@@ -348,7 +348,7 @@ TEST_F(Identities, WhoWasHeardButDoesNotAnswerBecomesNoVoter) {
         waiting.config_version = disk.configuration.version;
         waiting.self = report(n, 1);
         hear(n, 1, waiting);
-        hear(n, 1, HeartbeatReply{asked, true, disk.configuration.version, report(n, 1), {}, {}});
+        hear(n, 1, confirmation(asked, disk.configuration.version, report(n, 1)));
     }
     sample();
     step(Tick{});

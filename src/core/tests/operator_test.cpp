@@ -80,7 +80,7 @@ TEST_F(Operator, ASwitchoverWaitsForAWordOfTheSuccessor) {
     sample();
     MemberReport self = report(2, 1);
     self.local.replayed = self.local.position.lsn;
-    hear(2, 1, HeartbeatReply{before, true, node->durable().configuration.version, self});
+    hear(2, 1, confirmation(before, node->durable().configuration.version, self));
     for (int i = 0; i < 2; ++i) {
         pass(milliseconds(1));
         answer(3, 1);

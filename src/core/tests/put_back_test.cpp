@@ -78,7 +78,7 @@ TEST_F(PutBack, APrimaryIsFencedAtOnce) {
     answer(2, 1);
     ASSERT_TRUE(has_lease());
     known.saves = node->durable().saves + 1;
-    say(2, 1, HeartbeatReply{now, true, node->durable().configuration.version, report(2, 1)});
+    say(2, 1, confirmation(now, node->durable().configuration.version, report(2, 1)));
     EXPECT_FALSE(has_lease());
     EXPECT_EQ(role(), Role::deposed);
     EXPECT_NE(node->durable().self, id(1));

@@ -110,18 +110,21 @@ protected:
         r.incarnation = static_cast<Incarnation>(1);
         r.sequence = ++sequence_;
         r.role = Role::standby;
-        r.keeps_record = true;
         r.term = term(in_term);
         r.local.position_known = r.local.streaming = true;
         r.local.position = local.position;
         return r;
+    }
+    // A voter's reply that holds off its vote for as long as any primary asks.
+    static HeartbeatReply confirmation(Instant asked, Version stored, MemberReport self, std::vector<MemberReport> table = {}) {
+        return {asked, true, stored, std::move(self), std::move(table), {}, lease_most};
     }
     // What a follower says to the newest heartbeat.
     void answer(unsigned from, unsigned in_term, std::optional<LocalState> state = std::nullopt) {
         MemberReport self = report(from, in_term);
         if (state)
             self.local = *state;
-        hear(from, in_term, HeartbeatReply{now, true, node->durable().configuration.version, self});
+        hear(from, in_term, confirmation(now, node->durable().configuration.version, self));
     }
     Heartbeat primary_heartbeat(unsigned from, unsigned in_term) {
         Heartbeat h;

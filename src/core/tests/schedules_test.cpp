@@ -339,7 +339,7 @@ TEST_F(Schedule, AWinnerWaitsForTheRulesThatAreUnderWay) {
     pass(milliseconds(8));
     win(2);
     open(2);
-    hear(3, 2, HeartbeatReply{now, true, disk.configuration.version, report(3, 2)});
+    hear(3, 2, confirmation(now, disk.configuration.version, report(3, 2)));
     EXPECT_FALSE(has_lease()) << "some processes may wait for nobody";
     step(SyncInEffect{recorded});
     EXPECT_TRUE(has_lease());
@@ -582,7 +582,7 @@ TEST_F(Schedule, APrimaryThatHearsNoMajorityAsksForNoPromise) {
     // An answer to a heartbeat that asked for nothing is no promise; the answer to the next one is.
     const Instant asked = sent<Heartbeat>().back().sent;
     out.clear();
-    hear(2, 1, HeartbeatReply{asked, true, node->durable().configuration.version, report(2, 1)});
+    hear(2, 1, confirmation(asked, node->durable().configuration.version, report(2, 1)));
     EXPECT_TRUE(all<SetLease>().empty());
     ASSERT_FALSE(sent<Heartbeat>().empty());
     EXPECT_FALSE(sent<Heartbeat>().back().asks_nothing);

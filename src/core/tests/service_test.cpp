@@ -25,7 +25,7 @@ protected:
             step(Tick{});
             for (auto &[member, said] : others) {
                 said.sequence = report(member, 1).sequence;
-                hear(member, 1, HeartbeatReply{now, true, disk.configuration.version, said});
+                hear(member, 1, confirmation(now, disk.configuration.version, said));
             }
         }
     }

@@ -10,7 +10,7 @@ namespace {
 class ClusterSettings : public Schedule {
 protected:
     Duration lease_left() const { return all<SetLease>().empty() ? Duration{0} : all<SetLease>().back().until - now; }
-    void answer_as_of(Version version) { hear(2, 1, HeartbeatReply{now, true, version, report(2, 1)}); }
+    void answer_as_of(Version version) { hear(2, 1, HeartbeatReply{now, true, version, report(2, 1), {}, {}, seconds(2)}); }
     std::string obstacle(const SettingsWanted &wanted) { return node->obstacle(wanted, now); }
     const Configuration &record() const { return node->durable().configuration; }
 };
@@ -56,18 +56,6 @@ TEST_F(ClusterSettings, AVoterPromisesWhatTheRecordSaysAndNotItsOwnSetting) {
     now += milliseconds(101);
     hear(3, 1, request(true, 2, local.position));
     EXPECT_TRUE(sent<VoteReply>().back().granted);
-}
-
-TEST_F(ClusterSettings, BesideRelease10AVoterPromisesTheLongerOfBoth) {
-    disk.configuration.lease = milliseconds(500);
-    start(2);
-    pass(seconds(3));
-    Heartbeat heartbeat = primary_heartbeat(1, 1);
-    heartbeat.self.keeps_record = false;
-    hear(1, 1, heartbeat);
-    now += milliseconds(1900);
-    hear(3, 1, request(true, 2, local.position));
-    EXPECT_EQ(sent<VoteReply>().back().refusal, Refusal::promised) << "its own setting is 2 s, and may be the primary's";
 }
 
 TEST_F(ClusterSettings, ARecordThatCannotBeSavedLeavesTheLeaseAsItWas) {
@@ -222,19 +210,10 @@ TEST_F(ClusterSettings, ALeaseIsNoShorterThanTheDistanceAllows) {
         const Instant asked = now;
         now += milliseconds(100);
         for (unsigned n = 2; n <= 3; ++n)
-            hear(n, 1, HeartbeatReply{asked, true, record().version, report(n, 1)});
+            hear(n, 1, confirmation(asked, record().version, report(n, 1)));
     }
     EXPECT_EQ(obstacle({.lease = milliseconds(300)}), "a majority of the voters needs 100 ms to answer: the lease would expire repeatedly");
     EXPECT_EQ(obstacle({.lease = milliseconds(400)}), "");
-}
-
-TEST_F(ClusterSettings, WhatRelease10WouldForgetIsNotSetBesideIt) {
-    start_and_lead();
-    MemberReport old = report(3, 1);
-    old.keeps_record = false;
-    hear(3, 1, HeartbeatReply{now, true, record().version, old});
-    EXPECT_EQ(obstacle({.min_sync_standbys = 1}), "n3 runs release 1.0, which cannot store this: update that server first");
-    EXPECT_EQ(obstacle({.lease = seconds(5)}), "") << "it knows that one";
 }
 
 // As it has been since release 1.0, so that nobody stands before two places that say different things.

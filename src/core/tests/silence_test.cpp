@@ -52,7 +52,7 @@ TEST_F(Silence, WhoHasRestartedWasNotSilent) {
     MemberReport restarted = report(2, 1);
     restarted.incarnation = Incarnation{2};
     restarted.instance = Instance{5};
-    HeartbeatReply news{now, true, node->durable().configuration.version, report(3, 1)};
+    HeartbeatReply news = confirmation(now, node->durable().configuration.version, report(3, 1));
     news.table = {restarted};
     hear(3, 1, news);
     const auto without_it = [&](Duration time) {
@@ -62,7 +62,7 @@ TEST_F(Silence, WhoHasRestartedWasNotSilent) {
     without_it(milliseconds(1100));
     restarted.sequence += 100;
     step(Received{{cluster, id(2), disk.self, Incarnation{2}, term(1),
-                   HeartbeatReply{now, true, node->durable().configuration.version, restarted}, Instance{5}}});
+                   confirmation(now, node->durable().configuration.version, restarted), Instance{5}}});
     out.clear();
     without_it(milliseconds(300));
     EXPECT_EQ(sent<Heartbeat>().back().promise, before);
@@ -205,7 +205,7 @@ TEST_F(Silence, AnAnswerCountsForWhatWasPromised) {
     start_as_primary();
     now += milliseconds(1);
     step(Tick{});
-    HeartbeatReply reply{now, true, node->durable().configuration.version, report(2, 1)};
+    HeartbeatReply reply = confirmation(now, node->durable().configuration.version, report(2, 1));
     reply.promised = milliseconds(500);
     hear(2, 1, reply);
     EXPECT_GT(lease_left(), Duration{0});

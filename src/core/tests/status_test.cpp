@@ -57,7 +57,7 @@ TEST_F(StatusForPeople, WhoCannotSaveItsStateWouldNotVote) {
     const auto say = [this](unsigned n, bool cannot_save) {
         MemberReport of = report(n, 1);
         of.cannot_save = cannot_save;
-        hear(n, 1, HeartbeatReply{now, true, disk.configuration.version, of});
+        hear(n, 1, confirmation(now, disk.configuration.version, of));
     };
     say(2, false);
     say(3, false);
@@ -108,7 +108,7 @@ TEST_F(StatusForPeople, HowFarADeadStandbyWasBehindInTimeIsForgotten) {
     pass(milliseconds(300));
     MemberReport late = report(2, 1);
     late.local.replay_lag_ms = 70000;
-    hear(2, 1, HeartbeatReply{now, true, disk.configuration.version, late});
+    hear(2, 1, confirmation(now, disk.configuration.version, late));
     EXPECT_EQ(70000, row(node->status(now), 2).lag_ms);
     EXPECT_EQ(0, row(node->status(now), 1).lag_ms) << "the primary is never behind";
     pass(seconds(10));
@@ -137,7 +137,7 @@ TEST_F(StatusForPeople, ThePrimaryIsToldBeforeItsStandbyTakesOver) {
     pass(milliseconds(300));
     MemberReport other = report(2, 1);
     other.parameters = {200, 8, 10, 0, 64};
-    hear(2, 1, HeartbeatReply{now, true, disk.configuration.version, other});
+    hear(2, 1, confirmation(now, disk.configuration.version, other));
     const Status status = node->status(now);
     EXPECT_EQ("could not follow n2 as primary: max_connections is 100 here and 200 there: raise it and restart this server", status.alarm);
     EXPECT_FALSE(status.cannot_follow);
@@ -164,7 +164,7 @@ TEST_F(StatusForPeople, AFencedPrimaryThatNeedsAnotherVoteSaysHowToGoOn) {
     const auto answers = [&] {
         pass(milliseconds(300));
         reader.sequence += 100;
-        hear(2, 1, HeartbeatReply{now, true, node->durable().configuration.version, reader});
+        hear(2, 1, confirmation(now, node->durable().configuration.version, reader));
     };
     for (int i = 0; i < 5; ++i)
         answers();

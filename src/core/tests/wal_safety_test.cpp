@@ -63,17 +63,6 @@ TEST_F(DamagedWal, VouchesForNoCandidateOfItsTimelineIfTheWatermarkMayBeLow) {
     EXPECT_EQ(reply_to(request(false, 2, position(1, 900000))).position, Position{});
 }
 
-TEST_F(DamagedWal, RefusesACandidateThatWouldCountItsVoteInFull) {
-    start_damaged();
-    MemberReport of_1_0 = report(3, 1);
-    of_1_0.keeps_record = false;
-    Heartbeat heartbeat;
-    heartbeat.self = of_1_0;
-    hear(3, 1, heartbeat);
-    EXPECT_FALSE(reply_to(request(false, 2, position(1, 1999))).granted);
-    EXPECT_TRUE(reply_to(request(false, 2, position(1, 2000))).granted);
-}
-
 TEST_F(DamagedWal, AKnownCommitThatNoVoterHasStopsTheElection) {
     local.evidence.acknowledged = position(1, 2000);
     start_damaged({});

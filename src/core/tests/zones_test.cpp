@@ -16,7 +16,7 @@ protected:
         return r;
     }
     void reply(unsigned from, const char *zone) {
-        hear(from, 1, HeartbeatReply{now, true, node->durable().configuration.version, in_zone(from, zone)});
+        hear(from, 1, confirmation(now, node->durable().configuration.version, in_zone(from, zone)));
     }
     void start_in(const char *zone) {
         settings.zone = zone;
@@ -161,7 +161,7 @@ TEST_F(Zones, AWorkerThatStartsWaitsForAZoneOfWhichOnlyOthersTell) {
     far.local.streaming = false;
     const auto told_by_n2 = [&] {
         far.sequence = report(3, 1).sequence;
-        hear(2, 1, HeartbeatReply{now, true, node->durable().configuration.version, in_zone(2, "a"), {far}});
+        hear(2, 1, confirmation(now, node->durable().configuration.version, in_zone(2, "a"), {far}));
     };
     told_by_n2();
     EXPECT_EQ(newest_rule(), through_b);

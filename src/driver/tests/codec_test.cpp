@@ -125,7 +125,6 @@ public:
         for (std::size_t i = below(rejoins_max + 1); i > 0; --i)
             out.rejoins.push_back({id<NodeId>(), flag(), static_cast<std::uint32_t>(below(101)), number32()});
         out.reads_only = flag();
-        out.keeps_record = flag();
         out.zone = flag() ? "zone-" + std::to_string(below(100)) : "";
         out.two_zones = flag();
         out.cannot_save = flag();

@@ -43,7 +43,6 @@ TEST(ResourceCodec, OnlyProofMakesAReleaseTooOld) {
         report.set(Resource::pg_ha_version, number);
         wire::Message message;
         EXPECT_TRUE(message.ParseFromString(heartbeat_with(report)));
-        message.mutable_heartbeat()->mutable_self()->set_keeps_record(true);
         message.mutable_heartbeat()->mutable_self()->mutable_fitness();
         return message;
     };

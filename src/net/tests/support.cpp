@@ -54,7 +54,6 @@ ClusterSecret fixed_secret(std::uint64_t cluster, std::uint8_t key) {
 Message heartbeat(NodeId from, NodeId to, std::size_t table_rows) {
     Heartbeat body;
     body.self.id = from;
-    body.self.keeps_record = true;
     body.self.reason = "following \"n1\"";
     body.table.assign(table_rows, body.self);
     Message message;
