@@ -276,4 +276,20 @@ subtest "no free slot for pg_ha's own" => sub {
     $cluster->poll('outside', q{SELECT active_pid FROM pg_replication_slots WHERE slot_name = 'pg_ha_confirmed'},
         $worker, 'the same process takes the first that is free');
 };
+
+subtest 'the status says that consumers wait for that slot' => sub {
+    my $reason = 'SELECT reason FROM ha_members WHERE is_self';
+    $cluster->stop('outside');
+    $cluster->write_node_settings('outside', shared_preload_libraries => q{''}, max_replication_slots => 1);
+    $cluster->start('outside');
+    $cluster->drop_slots('outside', 'pg_ha_confirmed');
+    $cluster->create_slots('outside', 'feed');
+    $cluster->stop('outside');
+    $cluster->write_node_settings('outside', 'pg_ha.peers' => q{''}, max_replication_slots => 1);
+    $cluster->start('outside');
+    $cluster->sql('outside', 'CREATE EXTENSION IF NOT EXISTS pg_ha');
+    $cluster->poll('outside', $reason, qr/consumers of logical slots wait: max_replication_slots/, 'and why');
+    $cluster->drop_slots('outside', 'feed');
+    $cluster->poll('outside', "SELECT coalesce(($reason) !~ 'consumers', true)", 't', 'that ends with the cause');
+};
 done_testing();

@@ -156,6 +156,19 @@ with_copies 'the last copy brings a slot back' => sub {
     $cluster->wait_slots('', $cluster->names);
 };
 
+subtest 'the names of the slots reach the state directory after a failed write' => sub {
+    my $primary = $cluster->settled_primary;
+    my $file = $cluster->state_directory($primary) . '/slots';
+    unlink $file;
+    mkdir $file or die "$file: $!\n"; # no file can replace it
+    $cluster->sql($primary, q{SELECT pg_create_physical_replication_slot('tape', true)});
+    $cluster->poll($_, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'tape'}, 1, "$_ has the slot")
+        for $cluster->standbys_of($primary);
+    rmdir $file or die "$file: $!\n";
+    $cluster->until_true(30, 'the file has the name', sub { -f $file && PgHaCluster::read_file($file) =~ /^tape$/m });
+    $cluster->drop_slots($primary, 'tape');
+};
+
 with_copies 'the copy of a lost slot does not fill the disk' => sub {
     my $old = $cluster->settled_primary;
     my @full = map { $cluster->fill_slots($_) } $cluster->standbys_of($old);

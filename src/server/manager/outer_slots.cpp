@@ -103,6 +103,8 @@ OwnSlots slots_of_primary(const std::vector<UserSlot> &slots, const HeardSlots &
     static OwnSlots before; // no standby can have a physical slot that no heartbeat has named yet
     OwnSlots own = {{.is_primary = true, .synchronizes = failover_slots_possible()}};
     own.head.accepts_risk = std::ranges::count(check_names_in(guc_ignored_checks), "slots_at_risk") > 0;
+    if (Text problem; std::ranges::any_of(slots, &UserSlot::is_logical) && shared->slot_exchange.problem.read(&problem))
+        report.alarm = problem;
     std::string at_risk, lost;
     for (const UserSlot &slot : slots) {
         const auto from = static_cast<Lsn>(slot.data.restart_lsn);
@@ -138,6 +140,11 @@ OwnSlots slots_of_primary(const std::vector<UserSlot> &slots, const HeardSlots &
 }
 
 // ---- on a standby ------------------------------------------------------------------------------------------------
+
+bool primary_has_lost(const UserSlot &slot, const HeardSlots &heard) {
+    const uint32 key = slot_key(slot.name());
+    return has_note(heard.rows, heard.head.primary, SlotKind::remembered, key) && !has_note(heard.rows, heard.head.primary, SlotKind::logical, key);
+}
 
 // Only the launcher of a primary advances or drops this slot. On a former primary, its xmin would stop vacuum on the new
 // one, through hot_standby_feedback. After a promotion, the launcher sets xmin again.
@@ -224,9 +231,7 @@ bool deal_with_logical(const UserSlot &slot, const HeardSlots &heard, const Rete
     }
     const auto from = static_cast<Lsn>(slot.data.restart_lsn); // none: PostgreSQL has given it up
     RetentionRow row = from == Lsn::none ? RetentionRow{} : outer_row(from, sight);
-    const uint32 key = slot_key(slot.name());
-    const bool is_lost = has_note(heard.rows, heard.head.primary, SlotKind::remembered, key) && !has_note(heard.rows, heard.head.primary, SlotKind::logical, key);
-    const bool is_renewed = !is_lost && (report.alarm.empty() || pg_atomic_read_u32(&shared->slot_exchange.digest) != 0);
+    const bool is_renewed = !primary_has_lost(slot, heard) && (report.alarm.empty() || pg_atomic_read_u32(&shared->slot_exchange.digest) != 0);
     if (copy && !is_renewed && row.state == Retention::dropped)
         return drop_logical(slot, "this copy is not renewed, and keeps too much WAL", report);
     row.slot = NameStr(slot.data.name);
@@ -248,8 +253,7 @@ void follow_primary(const HeardSlots &heard, const std::vector<UserSlot> &slots,
         if (note.member == heard.head.primary && note.kind == SlotKind::physical)
             wanted.push_back({note.name.data(), static_cast<Lsn>(note.lsn)});
     for (const UserSlot &slot : slots)
-        if (const uint32 key = slot_key(slot.name()); has_note(heard.rows, heard.head.primary, SlotKind::remembered, key) &&
-                                                      !has_note(heard.rows, heard.head.primary, SlotKind::logical, key))
+        if (primary_has_lost(slot, heard))
             wanted.push_back({slot.name(), static_cast<Lsn>(slot.data.restart_lsn)});
     std::vector<SlotHere> here;
     for (const UserSlot &slot : slots)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The file has one name on each line. If it cannot be written, the next change tries again, and the other members'
+// The file has one name on each line. If it cannot be written, each pass tries again, and the other members'
 // heartbeats still have the names.
 #include "slot_memory.hpp"
 
@@ -11,7 +11,6 @@
 #include <iterator>
 #include <optional>
 #include <sstream>
-#include <utility>
 
 namespace pg_ha {
 
@@ -28,12 +27,14 @@ SlotNames &remembered_slots() {
 }
 
 void remember_slots(const SlotNames &names) {
-    if (std::exchange(remembered_slots(), names) == names)
+    static bool is_written = true;
+    if (is_written && remembered_slots() == names)
         return;
+    remembered_slots() = names;
     std::string lines;
     for (const std::string &name : names)
         lines += name + "\n";
-    (void)run_cpp([&lines] { os::write_file(slot_names_path(), lines); });
+    is_written = !run_cpp([&lines] { os::write_file(slot_names_path(), lines); }).failed;
 }
 
 // `member` 0 stands for all.

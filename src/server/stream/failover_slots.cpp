@@ -156,7 +156,7 @@ long take_step() {
     }
     if (has_slot && MyReplicationSlot == nullptr)
         has_slot = slot_taken();
-    stop_copying_slots();
+    stop_copying_slots(has_slot ? "" : "the consumers of logical slots wait: max_replication_slots leaves no slot for pg_ha");
     if (!has_slot)
         (void)mark_logical_slots();
     return has_slot ? keep_slot() : try_again_ms;

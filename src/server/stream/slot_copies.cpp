@@ -337,7 +337,7 @@ long copy_if_due() {
     const HeardSlots heard = heard_slots();
     const bool has_copies = std::ranges::any_of(user_slots(), is_copy, &UserSlot::data);
     if (heard.head.primary == 0 || (!has_copies && !(heard.head.has_slots_to_copy && makes_slot_copies()))) {
-        stop_copying_slots();
+        stop_copying_slots("");
         pg_atomic_write_u32(&shared->slot_exchange.digest, 0);
         return round_ms;
     }
@@ -373,9 +373,9 @@ long copy_slots() {
     return wait_ms;
 }
 
-void stop_copying_slots() {
+void stop_copying_slots(const char *problem) {
     copier.reset();
-    report_problem("");
+    report_problem(problem);
 }
 
 } // namespace pg_ha

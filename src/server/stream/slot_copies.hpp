@@ -14,6 +14,7 @@ bool makes_slot_copies();
 
 // In the subscribers worker. The first returns how long to wait, in milliseconds.
 long copy_slots();
-void stop_copying_slots();
+// On a primary. `problem` takes the place of a standby's problem in the status.
+void stop_copying_slots(const char *problem);
 
 } // namespace pg_ha
