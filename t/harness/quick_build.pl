@@ -74,6 +74,6 @@ like($removal, qr{^rm -f .*/bin'?/$_\b}m, "\"make uninstall\" removes $_") for q
 like(shell($_), qr/\A[12] .*is not optimized/s, 'refused: ' . s/\Q$dir\E/DIR/gr)
     for (map {"make BUILD=$quick DESTDIR=$dir/root $_"} '', qw(pg_ha.so install install-router install-witness)),
     (map {"DESTDIR=$dir/root cmake --install $quick $_"} '', '--component router', '--component witness'),
-    "BUILD=$quick scripts/bench http";
+    "BUILD=$quick scripts/bench overhead";
 ok(!-e "$dir/root", 'nothing has been installed');
 done_testing();

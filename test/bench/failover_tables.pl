@@ -3,24 +3,20 @@
 # JSON lines of failover.pl, on standard input, to tables in Markdown.
 use strict;
 use warnings;
+use FindBin;
+use lib $FindBin::Bin;
+use Figures qw(row thousands);
 use JSON::PP;
 use List::Util qw(sum);
 
 my @runs = map { decode_json($_) } <STDIN> or exit;
 
-sub thousands { my ($number) = @_; 1 while $number =~ s/^(\d+)(\d{3})/$1,$2/; return $number; }
 sub ms { return thousands(sprintf '%.0f', $_[0]) . ' ms'; }
-sub row { return '| ' . join(' | ', @_) . " |\n"; }
 sub head { return row(@_) . '|' . '---|' x @_ . "\n"; }
-my %client = (
-    everywhere => [], application => ['clients that reconnect through a list of hosts'],
-    haproxy => ['through HAProxy as `pg_hactl haproxy` configures it'], haproxy_patroni => ['through HAProxy as documented for Patroni'],
-);
 sub title {
     my ($run) = @_;
-    return join ', ', $run->{what}, @{ $client{ $run->{client} // 'everywhere' } }, ($run->{servers} // 3) == 3 ? () : "$run->{servers} servers",
-        $run->{gb} ? "$run->{gb} GB" : (), $run->{sessions} ? thousands($run->{sessions}) . ' sessions' : (),
-        ($run->{segment_mb} // 16) == 16 ? () : "WAL segments of $run->{segment_mb} MB", ($run->{spare} // 4) == 4 ? () : "$run->{spare} spare segments",
+    return join ', ', $run->{what}, $run->{client} eq 'application' ? 'clients that reconnect through a list of hosts' : (),
+        $run->{spare} == 4 ? () : "$run->{spare} spare segments",
         $run->{distance_ms} ? "$run->{distance_ms} ms between the servers" : ();
 }
 
@@ -33,10 +29,8 @@ for my $run (@runs) {
         join ' of ', @{ $run->{first_tries} // [] });
 }
 
-@runs = grep { $_->{fault} ne 'floor' } @runs or exit;    # it has neither a ledger nor pg_ha
-
-# Asynchronous commits may be lost, and those at the other site; they count by themselves.
-my @safe = grep { $_->{fault} !~ /_async$|^site_failover$/ } @runs;
+# Asynchronous commits may be lost; they count by themselves.
+my @safe = grep { $_->{fault} !~ /_async$/ } @runs;
 printf "\nTogether: %s rounds, %s acknowledged, %d lost, %d double.\n", map { my $key = $_; thousands(sum(map { $_->{$key} } @safe)) }
     qw(n acknowledged lost double_acks) if @safe > 1;
 
@@ -48,12 +42,4 @@ print "\n", head('where the time goes', 'noticed', 'elected', 'all WAL replayed'
 for my $run (@timed) {
     my $before = 0;
     print row(title($run), (map { my $took = $run->{steps}{$_} - $before; $before += $took; ms($took) } @steps), ms($before), ms($run->{steps}{all_follow}));
-}
-
-my %seen;
-print "\n", head('pg_ha on an idle server', 'CPU of the primary', 'of a standby', 'memory on the primary (PSS)', 'on a standby');
-for my $run (grep { !$seen{ $_->{servers} }++ } @runs) {
-    my $cost = $run->{cost};
-    print row("one of $run->{servers}", map({ sprintf '%.2f %%', $cost->{$_} } qw(primary_percent standby_percent)),
-        map { sprintf '%.1f MB', $cost->{$_} / 1024 } qw(primary_kb standby_kb));
 }

@@ -7,7 +7,6 @@ use strict;
 use warnings;
 use parent 'Cluster';
 
-sub title { return 'pg_auto_failover'; }
 sub services { return ['pg_autoctl', qw(pg_autoctl run --pgdata), $_[1]{data}]; }
 
 sub create {
@@ -52,6 +51,5 @@ sub ready {
 }
 
 sub stop { $_[0]->order($_[0]->node($_[1]), 90, qw(pg_autoctl stop --pgdata), $_[0]->node($_[1])->{data}); }
-sub switch_over { $_[0]->order($_[0]->{monitor}, 90, qw(pg_autoctl perform switchover --pgdata), $_[0]{monitor}{data}); }
 
 1;

@@ -6,8 +6,7 @@
 #   services      what a node's host starts when it boots: ([name, command ...], ...); postgres itself is the service `postgres`
 #   ready         the tool's own word that it would fail over now
 #   stop          the tool's own clean stop of a node, as `systemctl stop` does it
-#   switch_over   the tool's own order
-#   bring_back    what its documentation asks an operator to do with an old primary that did not come back by itself
+#   switch_over   the tool's own order, for the benchmarks
 #
 # A coordinator (etcd, a monitor) counts as another host: no fault meets it.
 package Cluster;
@@ -19,7 +18,7 @@ use PgHaCluster;
 use PgHaRoot;
 use Time::HiRes qw(time sleep);
 
-# dir, port (first of 20), bindir, settings (a directory: fast or default)
+# dir, port (first of 20), bindir, settings (a directory)
 sub new {
     my ($class, %given) = @_;
     my $self = bless { %given, nodes => {} }, $class;
@@ -180,8 +179,5 @@ sub wait_ready {
     $self->until_true(120, 'the cluster is whole and would fail over', sub { $primary = $self->whole; $primary && $self->ready($primary) });
     return $primary;
 }
-
-sub bring_back { die "the documentation knows no such step\n"; }
-sub patience { return 60; }    # seconds for an old primary to come back by itself
 
 1;

@@ -31,8 +31,7 @@ sub create {
 # In synchronous mode a standby that may take over has to be there.
 sub ready {
     my ($self, $primary) = @_;
-    my $synchronous = $self->{settings} =~ /fast$/ ? 't' : 'f';
-    return $self->sql($primary, q{SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))}) eq $synchronous;
+    return $self->sql($primary, q{SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))}) eq 't';
 }
 
 sub stop {

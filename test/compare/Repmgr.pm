@@ -1,14 +1,12 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# repmgr with repmgrd.  Its switchover reaches the other host by ssh; all hosts are this one, so an `ssh` of our own runs
-# the command at once.
+# repmgr with repmgrd.
 package Repmgr;
 
 use strict;
 use warnings;
 use parent 'Cluster';
 
-sub title { return 'repmgr'; }
 sub services {
     my ($self, $node) = @_;
     return ['postgres', "$self->{bindir}/postgres", '-D', $node->{data}, '-p', $node->{port}],
@@ -22,10 +20,6 @@ sub repmgr {
 sub create {
     my ($self) = @_;
     my ($first, @others) = map { $self->node($_) } $self->names;
-    mkdir "$self->{dir}/bin";
-    PgHaCluster::write_file("$self->{dir}/bin/ssh", qq{#!/bin/sh\nwhile getopts o:q option; do :; done\nshift "\$OPTIND"\nexec sh -c "\$*"\n});
-    chmod 0755, "$self->{dir}/bin/ssh";
-    $ENV{PATH} = "$self->{dir}/bin:$ENV{PATH}";
     PgHaCluster::write_file("$_->{dir}/repmgr.conf", $self->settings('repmgr.conf', $_)) for $first, @others;
     $self->initdb($first, "listen_addresses = '127.0.0.1'", $self->settings('repmgr.postgresql.conf'));
     $self->start_server($first);
@@ -54,13 +48,8 @@ sub ready {
 }
 
 sub stop { $_[0]->try_order($_[0]->node($_[1]), 60, "$_[0]{bindir}/pg_ctl", qw(stop -m fast -D), $_[0]->node($_[1])->{data}); }
-sub switch_over {
-    my ($self, $old) = @_;
-    my ($standby) = grep { $_ ne $old } $self->names;
-    $self->repmgr($self->node($standby), qw(standby switchover --siblings-follow));
-}
 
-sub patience { return 10; }    # its documentation leaves that to an operator
+# What its documentation asks an operator to do with an old primary.
 sub bring_back {
     my ($self, $old, $new) = @_;
     my $node = $self->node($old);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Reads the JSON lines of scripts/bench compare --one-address, and prints a Markdown table with a column for each path.
+# Reads the JSON lines of scripts/bench one-address, and prints a Markdown table with a column for each path.
 use strict;
 use warnings;
 use FindBin;

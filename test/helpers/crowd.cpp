@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Many idle clients (test/bench/failover.pl): each keeps a session and, as soon as that ends, looks for another.  All do so at once when a
+// Many idle clients (test/bench/ScaleSite.pm): each keeps a session and, as soon as that ends, looks for another.  All do so at once when a
 // primary dies.
 //
-// crowd CONNINFO CLIENTS, until it is killed. SIGUSR1 makes all clients drop their sessions.
+// crowd CONNINFO CLIENTS, until it is killed.
 #include <chrono>
-#include <csignal>
 #include <cstdlib>
 #include <libpq-fe.h>
 #include <poll.h>
@@ -24,7 +23,6 @@ struct Client {
 };
 
 std::minstd_rand chance;
-volatile std::sig_atomic_t drop_sessions = 0;
 
 void leave(Client &client) {
     // Who was turned away knocks less often, or the servers would do nothing else.
@@ -55,14 +53,7 @@ int main(int argc, char **argv) {
         return 2;
     std::vector<Client> clients(std::strtoul(argv[2], nullptr, 10));
     std::vector<pollfd> descriptors(clients.size());
-    (void)std::signal(SIGUSR1, [](int) { drop_sessions = 1; });
     while (true) {
-        if (drop_sessions != 0) {
-            drop_sessions = 0;
-            for (Client &client : clients)
-                if (client.open)
-                    leave(client);
-        }
         const Clock::time_point now = Clock::now();
         for (std::size_t i = 0; i < clients.size(); ++i) {
             if (!clients[i].connection && now >= clients[i].due) {

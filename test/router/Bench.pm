@@ -14,12 +14,12 @@ use POSIX ();
 use PgHaCluster;
 use Test::More;
 
-our @EXPORT_OK = qw(conninfo cpu_us figure header in_turn median_interval options percent pgbench resident_bytes);
+our @EXPORT_OK = qw(conninfo cpu_us figure header in_turn median_interval options percent pgbench);
 
 # Takes the defaults, and returns them with the changes of the command line.
 sub options {
     my (%option) = @_;
-    GetOptions(\%option, map { "$_=i" } qw(rounds seconds rate idle attached reads threads)) or exit 2;
+    GetOptions(\%option, map { "$_=i" } qw(rounds seconds reads threads)) or exit 2;
     Test::More->builder->output(File::Spec->devnull);
     STDOUT->autoflush(1);
     return %option;
@@ -36,8 +36,6 @@ sub cpu_us {
     my $ticks = sum0 map { PgHaCluster::read_file("/proc/$_/stat") =~ /^.*\)(?: \S+){13} (\d+) (\d+)/s } @family;
     return $ns / 1000 + $ticks * 1e6 / POSIX::sysconf(POSIX::_SC_CLK_TCK());
 }
-
-sub resident_bytes { return 1024 * (PgHaCluster::read_file("/proc/$_[0]/status") =~ /^VmRSS:\s+(\d+)/m)[0]; }
 
 sub conninfo { my ($port) = @_; return "host=127.0.0.1 port=$port user=postgres dbname=postgres sslmode=disable"; }
 

@@ -33,26 +33,15 @@ sub reads_on {
     return $self->{cluster}->sql($name, "SELECT pg_stat_get_numscans('counters_pkey'::regclass)");
 }
 
-sub start {
-    my ($self, $sessions, $operations, @ports) = @_;
-    my $dir = $self->{cluster}->dir;
-    $self->{reads_before} = { map { $_ => $self->reads_on($_) } $self->standbys };
-    unlink "$dir/pool_client.log";
-    $self->{pid} = $self->{cluster}->start_program('pool_client', "$dir/pool_client", $sessions, $operations,
-        map { conninfo($_) . ' application_name=pool_client' } @ports);
-    return;
-}
-
-sub is_running { return PgHaCluster::is_running($_[0]{pid}); }
-
 # Returns statements, reads, stale, and the reads of each standby by its name.
-sub finish {
-    my ($self) = @_;
+sub run {
+    my ($self, $sessions, $operations, $port) = @_;
     my $cluster = $self->{cluster};
-    $cluster->until_true(600, 'pool_client has ended', sub { !$self->is_running });
-    my $out = PgHaCluster::read_file($cluster->dir . '/pool_client.log');
-    $cluster->give_up("pool_client has failed: $out") if $out !~ /^statements \d+/;
-    return { split(' ', $out), map { $_ => $self->reads_on($_) - $self->{reads_before}{$_} } $self->standbys };
+    my %before = map { $_ => $self->reads_on($_) } $self->standbys;
+    my ($status, $out, $err) = PgHaCluster::run_command(600, $cluster->dir . '/pool_client', $sessions, $operations,
+        conninfo($port) . ' application_name=pool_client');
+    $cluster->give_up("pool_client has failed: $err") if $status != 0;
+    return { split(' ', $out), map { $_ => $self->reads_on($_) - $before{$_} } $self->standbys };
 }
 
 1;

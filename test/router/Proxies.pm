@@ -7,44 +7,6 @@ use strict;
 use warnings;
 use PgHaCluster;
 
-our @wrapper;    # a command that runs each proxy
-
-# In front of one server, with one backend for each client and no parsing of SQL. Returns a hash with name, port and
-# pid for each.
-sub start {
-    my ($cluster, $server) = @_;
-    my ($dir, $backend) = ($cluster->dir, $cluster->node($server)->{port});
-    my ($pgbouncer, $haproxy) = @{ $cluster->{more_ports} };
-    PgHaCluster::write_file("$dir/users.txt", qq{"postgres" ""\n});
-    PgHaCluster::write_file("$dir/pgbouncer.ini", <<"END");
-[databases]
-postgres = host=127.0.0.1 port=$backend
-[pgbouncer]
-listen_addr = 127.0.0.1
-listen_port = $pgbouncer
-unix_socket_dir =
-auth_type = trust
-auth_file = $dir/users.txt
-pool_mode = session
-END
-    PgHaCluster::write_file("$dir/haproxy.cfg", <<"END");
-global
-    maxconn 100
-listen primary
-    mode tcp
-    timeout connect 5s
-    timeout client 30m
-    timeout server 30m
-    bind 127.0.0.1:$haproxy
-    server primary 127.0.0.1:$backend
-END
-    return (
-        start_one($cluster, 'PgBouncer', $pgbouncer, '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini"),
-        start_one($cluster, 'HAProxy', $haproxy, qw(/usr/sbin/haproxy -db -f), "$dir/haproxy.cfg"),
-        start_pgpool($cluster, "backend_clustering_mode = 'raw'\nload_balance_mode = off", $server),
-    );
-}
-
 # The PgBouncer in PATH, in transaction mode, with the server's roles. Only "app" needs its password.
 # It connects to the server, or to a proxy at the port $backend.
 sub start_pooling_pgbouncer {
@@ -74,20 +36,10 @@ END
     return start_one($cluster, 'PgBouncer', $port, 'pgbouncer', "$base.ini");
 }
 
-# Sends all reads that it can to the standbys. Its backends end with their clients, as the router's do.
-sub start_balancing_pgpool {
-    my ($cluster, $primary, @standbys) = @_;
-    return start_pgpool($cluster, <<'END', $primary, @standbys);
-backend_clustering_mode = 'streaming_replication'
-load_balance_mode = on
-backend_weight0 = 0
-sr_check_user = 'postgres'
-connection_cache = off
-END
-}
-
+# Sends all reads that it can to the standbys, which follow the primary in the list.
+# Its backends end with their clients, as the router's do.
 sub start_pgpool {
-    my ($cluster, $settings, @servers) = @_;
+    my ($cluster, @servers) = @_;
     my $dir = $cluster->dir;
     my (undef, undef, $pgpool, $pcp) = @{ $cluster->{more_ports} };
     my $backends = '';
@@ -96,7 +48,11 @@ sub start_pgpool {
     PgHaCluster::write_file("$dir/pcp.conf", '');
     PgHaCluster::write_file("$dir/pgpool.conf", <<"END");
 $backends
-$settings
+backend_clustering_mode = 'streaming_replication'
+load_balance_mode = on
+backend_weight0 = 0
+sr_check_user = 'postgres'
+connection_cache = off
 listen_addresses = '127.0.0.1'
 port = $pgpool
 pcp_listen_addresses = '127.0.0.1'
@@ -114,7 +70,7 @@ END
 
 sub start_one {
     my ($cluster, $name, $port, @command) = @_;
-    my $pid = $cluster->start_program($name, @wrapper, @command);
+    my $pid = $cluster->start_program($name, @command);
     my @psql = ("$cluster->{bindir}/psql", qw(-X -h 127.0.0.1 -U postgres -p), $port, '-c', 'SELECT 1');
     $cluster->until_true(30, "$name answers", sub { (PgHaCluster::run_command(10, @psql))[0] == 0 });
     return { name => $name, port => $port, pid => $pid };

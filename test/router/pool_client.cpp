@@ -4,9 +4,6 @@
 // than a value that was acknowledged before it began. Prints the numbers of statements, reads and stale reads. Exits
 // with 1 at any error.
 //
-// pool_client SESSIONS OPERATIONS WRITE_CONNINFO READ_CONNINFO
-//     Each operation writes on one connection, and reads that row on another. As in a pool, the second connection is
-//     replaced from time to time.
 // pool_client SESSIONS OPERATIONS CONNINFO
 //     A read-heavy mix on one connection. Each read takes the counter of a random session.
 #include <atomic>
@@ -22,8 +19,6 @@
 namespace {
 
 using Connection = std::unique_ptr<PGconn, decltype(&PQfinish)>;
-
-constexpr int reads_per_connection = 250;
 
 struct Load {
     std::vector<std::atomic<long>> acknowledged; // by session
@@ -64,17 +59,6 @@ void read_counter(Load &load, const Connection &connection, std::size_t id, long
     load.reads++;
 }
 
-void read_after_writes(Load &load, std::size_t id, const char *write_conninfo, const char *read_conninfo) {
-    const Connection writer = connect(write_conninfo);
-    Connection reader(nullptr, PQfinish);
-    for (int i = 0; i < load.operations; ++i) {
-        if (i % reads_per_connection == 0)
-            reader = connect(read_conninfo);
-        write_counter(load, writer, id);
-        read_counter(load, reader, id, load.acknowledged[id]);
-    }
-}
-
 void run_mix(Load &load, std::size_t id, const char *conninfo) {
     const Connection connection = connect(conninfo);
     std::mt19937 random(id);
@@ -100,15 +84,13 @@ void run_mix(Load &load, std::size_t id, const char *conninfo) {
 } // namespace
 
 int main(int argc, char **argv) {
-    if (argc != 4 && argc != 5)
+    if (argc != 4)
         return 2;
     Load load{.acknowledged = std::vector<std::atomic<long>>(std::stoul(argv[1])), .operations = std::stoi(argv[2])};
     std::vector<std::jthread> sessions;
     sessions.reserve(load.acknowledged.size());
     for (std::size_t id = 0; id < load.acknowledged.size(); ++id)
-        sessions.emplace_back([&load, id, argc, argv] {
-            argc == 4 ? run_mix(load, id, argv[3]) : read_after_writes(load, id, argv[3], argv[4]);
-        });
+        sessions.emplace_back([&load, id, argv] { run_mix(load, id, argv[3]); });
     sessions.clear();
     std::printf("statements %ld reads %ld stale %ld\n", load.statements.load(), load.reads.load(), load.stale.load());
 }

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Read/write splitting by the router and by Pgpool-II, under the read-heavy mix of pool_client.cpp. Started by
-# scripts/bench router. Exits with 1 if a read through the router is stale.
+# scripts/bench split. Exits with 1 if a read through the router is stale.
 use strict;
 use warnings;
 use FindBin;
@@ -23,7 +23,7 @@ my $cluster = PgHaCluster->new(limit => 7200, files => ['pool_client'], more_por
 $cluster->start_all;
 my $primary = $cluster->wait_whole;
 my $client = PoolClient->new($cluster, $primary);
-my $pgpool = Proxies::start_balancing_pgpool($cluster, $primary, $client->standbys);
+my $pgpool = Proxies::start_pgpool($cluster, $primary, $client->standbys);
 my $router = PgHaRouter->new($cluster, split => 1);
 my @paths = (
     { name => 'pg_ha_router, split port', port => $router->split_port, pid => $router->pid },
@@ -35,8 +35,7 @@ sub measure {
     my ($path) = @_;
     my %process = (proxy => $path->{pid}, all => $$);
     my %before = map { $_ => cpu_us($process{$_}) } keys %process;
-    $client->start($sessions, $operations, $path->{port});
-    my $result = $client->finish;
+    my $result = $client->run($sessions, $operations, $path->{port});
     push @{ $path->{"$_ cpu"} }, (cpu_us($process{$_}) - $before{$_}) / $result->{statements} for keys %process;
     $path->{$_} += $result->{$_} for qw(reads stale);
     $path->{on_standbys} += sum0 @$result{ $client->standbys };
