@@ -362,12 +362,6 @@ if(promtool)
   add_test(NAME router_alerts COMMAND ${promtool} test rules ${CMAKE_SOURCE_DIR}/contrib/prometheus/pg_ha_router.rules_test.yml)
 endif()
 
-# What health checks cost; no test, since it says something only on an idle machine.
-if(TARGET pg_ha_http)
-  add_executable(bench_http test/bench/http.cpp)
-  target_link_libraries(bench_http pg_ha_http)
-endif()
-
 # The independent ledger of scripts/demo, t/ and the benchmarks.
 if(libpq_include AND libpq_library)
   file(GLOB ledger_sources CONFIGURE_DEPENDS test/ledger/*.cpp)
@@ -377,14 +371,12 @@ if(libpq_include AND libpq_library)
   add_executable(ask test/helpers/ask.cpp) # of the TAP tests
   target_include_directories(ask SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(ask ${libpq_library})
-  add_executable(crowd test/helpers/crowd.cpp) # of scripts/bench failover
+  add_executable(crowd test/helpers/crowd.cpp) # of scripts/bench scale
   target_include_directories(crowd SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(crowd ${libpq_library})
-  foreach(client pause_client pool_client) # of scripts/bench router
-    add_executable(${client} test/router/${client}.cpp)
-    target_include_directories(${client} SYSTEM PRIVATE ${libpq_include})
-    target_link_libraries(${client} ${libpq_library})
-  endforeach()
+  add_executable(pool_client test/bench/pool_client.cpp) # of scripts/bench split
+  target_include_directories(pool_client SYSTEM PRIVATE ${libpq_include})
+  target_link_libraries(pool_client ${libpq_library})
 endif()
 
 # Preloaded into servers by files of t/ and by scripts/soak chaos.

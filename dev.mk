@@ -195,13 +195,6 @@ rejoin-loops: ## 30 primaries in a row lose their term and come home; about 10 m
 	PG_HA_REJOIN_LOOPS=30 scripts/test --only build --tap failover/demote_loops.pl
 	@grep '^# loops ' $(BUILD)/log/test-tap.log
 
-# pg_ha.so with a switch for the commit marks, for scripts/bench router; never installed.
-.PHONY: guarantee-module
-guarantee-module: $(BUILD)/guarantee/pg_ha.so
-$(BUILD)/guarantee/pg_ha.so: test/helpers/guarantee_module.cpp $(OBJS) $(ARCHIVES)
-	@mkdir -p $(@D)
-	$(CXX) $(CXXFLAGS) $(CPPFLAGS) -MF $(@D)/switch.d -fPIC -shared -o $@ $< $(OBJS) $(LDFLAGS) $(SHLIB_LINK)
-
 # What was compiled with the headers of another PostgreSQL is compiled anew; their dates need not tell.
 HEADERS = $(BUILD)/headers-of-$(VERSION)
 $(OBJS) $(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module stubborn_module other_table_module older_server rmgr_module oauth_module): $(HEADERS)

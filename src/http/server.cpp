@@ -6,7 +6,7 @@
 // number of them delays a check by one document at most.
 //
 // Load balancers ask many times a second, each time on a new connection, of which the kernel's part is most of the cost.
-// So a question that has come whole is answered without an event loop: `scripts/bench http`.
+// So a question that has come whole is answered without an event loop.
 #include "server.hpp"
 
 #include "tls.hpp"
