@@ -104,6 +104,12 @@ need_debian() {
 # Those of these packages that this release has.  apt needs a second to answer, so it is asked once.
 available() { apt-cache show --no-all-versions "$@" 2>/dev/null | sed -n 's/^Package: //p'; }
 
+# These packages are not in each release of Debian.
+add_available() { mapfile -t -O ${#packages[@]} packages < <(available "$@"); }
+
+# add_postgis MAJOR MAJOR: with PG_HA_POSTGIS, the data of an upgrade has a column and an index of that extension.
+add_postgis() { [ -z "${PG_HA_POSTGIS:-}" ] || add_available postgresql-{"$1","$2"}-postgis-3{,-scripts}; }
+
 need_packages() {
     need_debian
     local missing
@@ -326,6 +332,36 @@ need_postgres() {
     need_packages
 }
 
+# Unpacks PostgreSQL's tests once, and prints their directory. apt gets source lists of its own, so the system's stay as
+# they are. If the archive lacks the source of the installed version, another minor version serves.
+postgres_tests() {
+    local package=postgresql-$pg_version apt=$build/apt-source version tests
+    [ -z "$pg_origin" ] || die 2 "this system has no source package of PostgreSQL $pg_version"
+    version=$(dpkg-query -W -f='${source:Version}' "$package")
+    tests=$build/tests-for-$package-$version
+    [ ! -d "$tests" ] || { say "$tests"; return; }
+    packages+=(bzip2 dpkg-dev)
+    need_packages >&2
+    say "downloading the source of $package" >&2
+    rm -rf "$apt"
+    mkdir -p "$apt/lists/partial" "$apt/cache" "$apt/tree"
+    apt-cache madison "$package" | sed -nE 's,.*[|] +([^ ]+) ([^ ]+)/([^ /]+) .*Packages$,deb-src \1 \2 \3,p' |
+        sort -u >"$apt/sources.list"
+    local get=(env -C "$apt" apt-get -q -o "Dir::Etc::sourcelist=$apt/sources.list" -o Dir::Etc::sourceparts=/dev/null
+        -o "Dir::State::lists=$apt/lists" -o "Dir::Cache=$apt/cache")
+    run_logged apt-source "${get[@]}" update || die 2 "apt-get update failed for the source packages"
+    for version in "$version" $(apt-cache madison "$package" | cut -d '|' -f 2); do
+        "${get[@]}" source --download-only "$package=$version" >>"$logs/apt-source.log" 2>&1 || continue
+        tar -xf "$apt"/*.orig.tar.bz2 -C "$apt/tree" --strip-components=1 \
+            --wildcards --no-wildcards-match-slash '*/configure.ac' '*/src/test/'{regress,isolation} || return 1
+        mv "$apt/tree" "$tests"
+        rm -rf "$apt"
+        say "$tests"
+        return
+    done
+    die 2 "apt has no source of $package; see $logs/apt-source.log"
+}
+
 show_log() {
     say "----- last lines of $1" >&2
     tail -n "${2:-40}" "$1" >&2
@@ -478,9 +514,11 @@ report_results() {
         }' "$outcomes"
 }
 
-# ---- the last release ----------------------------------------------------------------------------
+# ---- earlier releases ----------------------------------------------------------------------------
 
-last_release=8567c1f4
+declare -A commit_of=([1.0]=05fe419 [1.1]=a8de541 [1.2]=50a6f2d0 [1.3]=84465e19 [1.4]=559379e4 [1.5]=0dd1579d [1.6]=8567c1f4)
+mapfile -t all_releases < <(say "${!commit_of[@]}" | sort -V)
+last_release=${commit_of[${all_releases[-1]}]}
 
 # stage_release COMMIT DIR [optimized]: builds a release once, below build/old, and stages it as this tree is staged.  If only
 # the release's behavior matters, it is compiled without optimization, which is faster.
@@ -494,7 +532,7 @@ stage_release() {
         git -C "$root" archive "$commit" | tar x -C "$tree"
     fi
     (
-        root=$tree build=$tree/build
+        root=$tree build=$tree/build is_quick=
         local targets=(rejoin cli)
         [ ! -d "$root/src/router" ] || targets+=(router)
         export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root

@@ -142,7 +142,8 @@ prepare() {
     rm -rf "$dir"/{tree,out,driver.log}
     install -d -o "$(server_user)" "$dir"/{run,out}
     mkdir -p "$figures" "$dir/tree"
-    cp -r "$root"/{README.md,contrib,docs,test} "$dir/tree" # the servers' user may be unable to read this clone
+    # The servers' user may be unable to read this clone.
+    (cd "$root" && cp -r --parents README.md contrib docs test t/lib/peers "$dir/tree")
     chmod -R a+rX "$dir/tree"
     export PG_HA_BINDIR=$dir/stage$pg_bindir PG_HA_TMP=$dir/run PG_HA_TREE=$dir/tree PG_HA_PORT=${opt[port]}
 }
@@ -150,12 +151,11 @@ prepare() {
 # prepare_upgrade: as prepare, for the versions --from and --to. With --postgis, both have that extension.
 prepare_upgrade() {
     [ "${opt[from]}" -lt "${opt[to]}" ] || die 2 "--from must be a version before --to"
-    export PG_HA_POSTGIS=${opt[postgis]}
+    export PG_HA_POSTGIS=${opt[postgis]:-}
     packages+=(pgbackrest patchelf)
-    [ -z "$PG_HA_POSTGIS" ] || mapfile -t -O ${#packages[@]} packages < <(
-        available postgresql-{"${opt[from]}","${opt[to]}"}-postgis-3{,-scripts})
+    add_postgis "${opt[from]}" "${opt[to]}"
     postgres=${opt[from]}
-    prepare router witness crash_point boot_id
+    prepare router witness
     stage_postgres "$dir/stage-old"
     export PG_HA_OLD_BINDIR=$dir/stage-old$pg_bindir
     postgres=${opt[to]}

@@ -44,17 +44,26 @@ rotated() {
     say "${files[@]:first}" "${files[@]:0:first}"
 }
 
-# in_turn WORD...: prints one of them. Each commit takes the next one.
-in_turn() {
-    local words=("$@")
-    say "${words[$(git -C "$root" rev-list --count HEAD) % $#]}"
+upgrade_locales=(utf8 latin1 euc_jp sql_ascii icu) # of t/upgrade/regression.pl
+scenes_of_each_commit=(upgrade/routed.pl upgrade/histories.pl)
+
+# Prints this commit's turn: a further file of t/upgrade, its version and its locale, and a release with stored data.
+# The scenes go round. With each round, a scene gets the next version and the next locale.
+turn() {
+    local commit scenes majors=(16 17 18) scene round
+    commit=$(git -C "$root" rev-list --count HEAD) || return
+    mapfile -t scenes < <(files_in upgrade | grep -vxFf <(say "${scenes_of_each_commit[@]}") | LC_ALL=C sort)
+    scene=$((commit % ${#scenes[@]})) round=$((commit / ${#scenes[@]}))
+    echo "${scenes[scene]}" "${majors[(scene + round) % ${#majors[@]}]}" \
+        "${upgrade_locales[round % ${#upgrade_locales[@]}]}" "${all_releases[commit % ${#all_releases[@]}]}"
 }
 
-# The scenes of test/upgrade that continuous integration runs for this commit.
-scenes_in_turn() {
-    local others
-    mapfile -t others < <(basename -s .pl "$root"/test/upgrade/*.pl | grep -vxE 'routed|histories')
-    say routed histories "$(in_turn "${others[@]}")"
+# releases_of FILE...: the earlier releases that these files need (t/lib/clusters/PgHaReleases.pm).
+releases_of() {
+    {
+        [[ " $* " != *" releases/stored_data.pl "* ]] || echo "$PG_HA_STORED"
+        (cd "$root/t" && sed -nE 's/^use PgHaReleases qw[(](.*)[)];/\1/p' "$@")
+    } | xargs -r -n 1 | sort -uV
 }
 
 # changed_paths COMMIT: what differs from that commit, including the files that git does not track yet.
@@ -85,10 +94,9 @@ subjects_of() {
     local path
     for path; do
         case $path in
-            t/lib/clusters/PgHaUpgrade.pm) listed_subjects_of "$path" ;;
+            t/lib/applications/* | t/lib/peers/*) listed_subjects_of "$path" ;;
             t/lib/*) users_of "$path" ;;
             t/*.pl) [ ! -e "$root/$path" ] || say "${path#t/}" ;;
-            test/upgrade/*.pl) [ ! -e "$root/$path" ] || say "upgrade:$(basename "$path" .pl)" ;;
             *) listed_subjects_of "$path" ;;
         esac
     done | sort -u

@@ -96,34 +96,51 @@ is(subjects_of(map {"t/failover/$_.pl"} qw(killed removed)), 'failover/killed.pl
 is(subjects_of('t/lib/faults/PgHaGrayFaults.pm'),
     'gray/judge_controls.pl gray/judged.pl gray/large_flush.pl gray/shared_pause.pl harness/tiers.pl',
     'a library, the files that name it or one of its users');
-is(subjects_of('src/cli/upgrade/rollback.cpp'), 'unit:cli upgrade:refusals upgrade:witness',
+is(subjects_of('src/cli/upgrade/rollback.cpp'), 'unit:cli upgrade/refusals.pl upgrade/witness.pl',
     'the code of the upgrade, real upgrades');
-is(subjects_of('test/upgrade/locks.pl'), 'upgrade:locks', 'a scene of the upgrade, itself');
 like(subjects_of('new_file'), qr/^basic.txt /, 'an unknown path, the basic tier');
 my @words = split ' ', PgHaCluster::read_file('t/subjects.txt') =~ s/^#.*//mgr;
 is_deeply([ grep { m{^/} ? !(() = glob ".$_*") : !/:/ && !-e "t/$_" } @words ], [], 'each path of subjects.txt exists');
-is_deeply([ grep { !-e "test/upgrade/$_.pl" } map {/^upgrade:(.*)/} @words ], [], 'and so does each scene');
 
 # A repository that has only the scripts and the lists gets a new file.
 my @for_upgrade = lines_of('bash', '-ec', <<'END', $harness->dir . '/clone');
 mkdir -p "$0/src/cli/upgrade" "$0/t"
 cp -r scripts "$0"
-cp t/*.txt "$0/t"
+cp -r t/*.txt t/upgrade "$0/t"
 cd "$0"
 git init -q && git add .
 git -c user.name=test -c user.email=test@example.invalid -c commit.gpgsign=false commit -qm 'Without the file'
 touch src/cli/upgrade/rollback.cpp
 scripts/test --changed --list
 END
-is_deeply([ grep {/upgrade/} @for_upgrade ], [qw(step:upgrade upgrade:refusals upgrade:witness)],
+is_deeply([ grep {/upgrade/} @for_upgrade ], [qw(upgrade/refusals.pl upgrade/witness.pl)],
     '--changed runs those scenes');
 
 # -- continuous integration. This function takes the place of git, which counts the commits.
-my @taken = lines_of('bash', '-c', <<'END');
+my @turns = map { [split] } lines_of('bash', '-c', <<'END');
 . scripts/lib/lib.sh; . scripts/lib/selection.sh
-git() { echo "$commit"; }
-for ((commit = 100; commit < 120; commit++)); do scenes_in_turn; done
+git() { echo "$count"; }
+last=$((100 + 15 * $(files_in upgrade | wc -l)))
+for ((count = 100; count < last; count++)); do turn; done
 END
-is_deeply(sorted(uniq @taken), sorted(map {m{(\w+)[.]pl}} glob 'test/upgrade/*.pl'),
-    'twenty commits in a row take every scene of the upgrade');
+my @scenes = grep {m{^upgrade/}} @every_file;
+my @in_turn = grep { !m{/(?:routed|histories)[.]pl} } @scenes;
+my @locales = PgHaCluster::read_file('t/upgrade/regression.pl') =~ /^    (\w+) => \[qw[(]/mg;
+my @releases = map {m{([\d.]+)$}} grep {-d} glob 'test/releases/*';
+
+# Returns all combinations of a word of each list.
+sub combinations { my (@lists) = @_; return sorted(glob join '+', map { '{' . join(',', @$_) . '}' } @lists); }
+is_deeply(sorted(uniq map { join '+', @$_[ 0 .. 2 ] } @turns), combinations(\@in_turn, [ 16 .. 18 ], \@locales),
+    'the commits take each scene of the upgrade with each version and each locale');
+is_deeply(sorted(uniq map { $_->[3] } @turns[ 0 .. $#releases ]), \@releases, 'and the stored data of each release');
+is_deeply(sorted(uniq map { $_->[1] } @turns[ 0 .. 4 ]), [ 16 .. 18 ], 'five commits in a row take each version');
+
+my @of_commit = lines_of('bash', '-c', 'git() { echo 100; }; export -f git; scripts/test --list --only tap --in-turn');
+is_deeply(sorted(files(@of_commit)),
+    sorted((grep { !m{^upgrade/} } @every_file), $turns[0][0], qw(upgrade/routed.pl upgrade/histories.pl)),
+    '--in-turn leaves out only the other scenes');
+
+my $needing = $harness->file('needing', "use PgHaReleases qw(1.5 1.6)");
+is_deeply([ lines_of('bash', '-c', '. scripts/lib/lib.sh; . scripts/lib/selection.sh; releases_of "$0"', $needing) ],
+    [qw(1.5 1.6)], 'the releases that a file names are staged');
 done_testing();

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib glob("$FindBin::Bin/../lib/*"), "$FindBin::Bin/../../test/applications";
+use lib glob "$FindBin::Bin/../lib/*";
 use Test::More;
 use Trial;
 

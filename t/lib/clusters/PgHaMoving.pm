@@ -10,12 +10,13 @@ use warnings;
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use JSON::PP;
-use lib dirname(abs_path(__FILE__)) . '/../../../test/compare';
 use PgHaCluster;
 use PgHaCtl;
 use PgHaLedger;
 use Test::More;
 use Time::HiRes qw(time);
+
+my $peers = dirname(abs_path(__FILE__)) . '/../peers';
 
 {
     package PgHaMovingCluster;
@@ -25,7 +26,7 @@ use Time::HiRes qw(time);
         my ($self) = @_;
         my $settings = "$self->{dir}/settings";
         mkdir $settings;
-        system('cp', '-r', (map { PgHaCluster::tree("test/compare/$_") } qw(fast postgresql.conf)), $settings) == 0 or die "cp failed\n";
+        system('cp', '-r', "$peers/fast", "$peers/postgresql.conf", $settings) == 0 or die "cp failed\n";
         system('chmod', '-R', 'a+rwX', $settings) == 0 or die "chmod failed\n";
         PgHaCluster::append("$settings/postgresql.conf", "\nfsync = off\ndynamic_shared_memory_type = mmap\n"
             . "include_if_exists '../node.conf'    # not copied by pg_rewind\n");
@@ -33,7 +34,7 @@ use Time::HiRes qw(time);
 }
 my @made;
 
-# tool: a driver of test/compare; page: the heading in docs/migration.md.
+# tool: a driver of t/lib/peers; page: the heading in docs/migration.md.
 sub new {
     my ($class, $tool, $page) = @_;
     require "$tool.pm";

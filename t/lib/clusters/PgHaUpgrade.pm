@@ -14,7 +14,7 @@ use PgHaSafety;
 use Test::More;
 
 my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/soak major-upgrade\n" if grep { !$_ } values %bindir;
+die "there are not two major versions; see PgHaTwoMajors.pm\n" if grep { !$_ } values %bindir;
 my %major = map { $_ => PgHaCluster::major($bindir{$_}) } keys %bindir;
 
 sub bindir { return $bindir{ $_[0] }; }

@@ -16,7 +16,8 @@ sub import {
     my $base = tempdir('pg_ha-m-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
     chown +(getpwnam 'postgres')[2, 3], $base;
     chmod 0755, $base;
-    local @ENV{qw(PG_HA_MOUNTS PG_HA_TMP PG_HA_PORT_LOCKS)} = (1, $base, dirname($base));    # ports are shared with all others
+    local @ENV{qw(PG_HA_MOUNTS PG_HA_TMP)} = (1, $base);
+    local $ENV{PG_HA_PORT_LOCKS} = $ENV{PG_HA_PORT_LOCKS} // dirname($base);    # ports are shared with all others
     # New file systems repeat their inodes, from which PostgreSQL takes its System V keys.
     my $status = system 'unshare', '--mount', '--ipc', '--propagation', 'private', $^X, $0, @ARGV;
     remove_tree($base) if $status == 0;
