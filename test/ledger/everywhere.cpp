@@ -35,7 +35,7 @@ constexpr Nanoseconds silent_after = second; // an application opens another ses
 constexpr Nanoseconds retry_after_least = 50 * millisecond, retry_after_most = 150 * millisecond;
 
 // While a test does other work, the machine is left to that work.
-std::int64_t slowdown(const Options &options) { return now() - last_attention > 2 * second ? options.rest_factor : 1; }
+std::int64_t slowdown(const Options &options) { return now() - last_attention > second ? options.rest_factor : 1; }
 Nanoseconds pause(const Options &options) { return 1000 * options.pause_us * slowdown(options); }
 // Standbys refuse all the time.  That costs them more than a primary's writes, unless it is rarer.
 Nanoseconds retry_after(const Options &options) { return std::max(retry_after_soonest, 5 * pause(options)); }

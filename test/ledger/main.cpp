@@ -79,7 +79,7 @@ constexpr const char *usage =
     "ledger run    --hosts h:p,... --out FILE      insert through all servers until SIGTERM\n"
     "              [--sessions 4] [--pipelined 1]  per server; so many of them send ahead\n"
     "              [--first-id N] [--pause-us 2000] [--synchronous-commit on] [--connect-ms 500]\n"
-    "              [--rest-factor 1]               pauses grow by this 2 s after the start, SIGUSR1 or a failover\n"
+    "              [--rest-factor 1]               pauses grow by this 1 s after the start, SIGUSR1 or a failover\n"
     "ledger application --hosts h:p,... --out FILE insert through sessions that ask for the server that can write, until SIGTERM\n"
     "              [--first-id N] [--sessions 4]   in all; [--pause-us 2000]\n"
     "              [--stand-ins N]                 at most so many more sessions for silent ones (default: --sessions)\n"

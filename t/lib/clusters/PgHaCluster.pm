@@ -18,6 +18,7 @@ use File::Path qw(remove_tree);
 use File::Temp qw(tempdir);
 use IO::Select;
 use IO::Socket::INET;
+use List::Util qw(max min);
 use POSIX qw(:sys_wait_h setsid);
 use PgHaAsk;
 use PgHaLedger;
@@ -775,36 +776,40 @@ sub sql {
     return $out;
 }
 
-sub until_true {
-    my ($self, $limit, $what, $check) = @_;
-    $limit = scaled($limit);
-    my $end = time + $limit;
+# Repeats the check until it is true, and returns whether that was within the limit.  A dozen files wait at a time, and
+# their checks would take a good part of the machine.  So the pause grows with the wait, unless a check costs next to
+# nothing, as one of a file does.  Benchmarks take their times from this, and keep the short pause.
+sub keep_checking {
+    my ($self, $limit, $check) = @_;
+    my $longest_pause = $ENV{HARNESS_ACTIVE} ? 0.15 : 0.03;
     local $self->{asking} = 1;
-    until ($check->()) {
-        $self->give_up("waited $limit s in vain until $what") if time > $end;
-        sleep 0.03;
+    for (my $checked = my $begun = time; !$check->(); $checked = time) {
+        return 0 if time > $begun + $limit;
+        sleep max(0.03, min($longest_pause, (time - $begun) / 10, 100 * (time - $checked)));
     }
     $self->{ask}->drop;
     reap();
+    return 1;
+}
+
+sub until_true {
+    my ($self, $limit, $what, $check) = @_;
+    $limit = scaled($limit);
+    $self->keep_checking($limit, $check) or $self->give_up("waited $limit s in vain until $what");
+    return;
 }
 
 # Until the query answers `expected` (a string or a regular expression).  Passes as a test.
 sub poll {
     my ($self, $name, $query, $expected, $what, $limit, $is_safety) = @_;
     $limit = scaled($limit // $limit_default);
-    my $end = time + $limit;
-    my $last;
-    local $self->{asking} = 1;
-    while (1) {
-        my ($status, $out, $err) = $self->try_sql($name, $query);
+    my ($status, $last);
+    $self->keep_checking($limit, sub {
+        ($status, my $out, my $err) = $self->try_sql($name, $query);
         $last = $status == 0 ? $out : $err;
-        last if $status == 0 && (ref $expected ? $out =~ $expected : $out eq $expected);
-        $self->give_up("waited $limit s in vain: $what\n  on       $name\n  query    $query\n  expected $expected\n  last     $last",
-            $is_safety && $status == 0) if time > $end;
-        sleep 0.03;
-    }
-    $self->{ask}->drop;
-    reap();
+        return $status == 0 && (ref $expected ? $out =~ $expected : $out eq $expected);
+    }) or $self->give_up("waited $limit s in vain: $what\n  on       $name\n  query    $query\n  expected $expected\n  last     $last",
+        $is_safety && $status == 0);
     pass($what);
     return $last;
 }

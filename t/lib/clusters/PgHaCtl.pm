@@ -49,7 +49,7 @@ sub says {
 sub comes_to_say {
     my ($self, $status, $pattern, $what, @arguments) = @_;
     my ($got, $out, $err) = $self->run(@arguments);
-    for (my $end = time + scaled(90); time < $end && ($got != $status || "$out$err" !~ $pattern); ($got, $out, $err) = $self->run(@arguments)) { sleep 0.2; }
+    for (my $end = time + scaled(90); time < $end && ($got != $status || "$out$err" !~ $pattern); ($got, $out, $err) = $self->run(@arguments)) { sleep 0.5; }
     ok($got == $status && "$out$err" =~ $pattern, $what)
         or diag("pg_hactl @arguments\nended at last with status $got, expected $status and $pattern:\n$out$err");
     return $out;
