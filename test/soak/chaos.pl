@@ -170,7 +170,7 @@ my $home = "SELECT c.failover_possible AND c.voters = $all_votes AND c.members =
 
 sub is_home {
     my ($name) = @_;
-    my $as_before = $last_release ? '' : 'AND NOT EXISTS (SELECT FROM ' . $faults->changed_settings . ')';
+    my $as_before = 'AND NOT EXISTS (SELECT FROM ' . $faults->changed_settings . ')';
     return 0 if ($cluster->try_sql($name, "$home $as_before FROM ha_cluster c", 5))[1] ne 't';
     # A switchover may still wait for a checkpoint or for copies of slots, even if its caller has gone.
     my $switchovers = q{SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query ~ 'ha_[s]witchover'};
@@ -320,7 +320,6 @@ sub make_cluster {
 # Every second server runs the last release, the first one included: so the database has the interface that both know.
 sub mix_versions {
     expect_startup_warning(qr/^removing future two-phase state file/);    # that release leaves them to PostgreSQL
-    mkdir $cluster->state_directory('london'), 0700 or die "mkdir: $!\n";    # for the secret
     $faults->run_release($names[$_], $_ % 2 == 0) for 0 .. $servers - 1;
 }
 

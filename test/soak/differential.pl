@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/judges/PgHaDifferential.pm. Started by scripts/soak differential. Prints each conversation that has
-# differed, and then exits with 1.
+# The long run of t/lib/judges/PgHaDifferential.pm. Started by scripts/soak differential. Prints each conversation that
+# has differed, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;

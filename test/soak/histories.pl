@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/judges/PgHaHistories.pm. Started by scripts/soak histories. Prints each history that PostgreSQL could
-# not have produced, and then exits with 1.
+# The long run of t/lib/judges/PgHaHistories.pm. Started by scripts/soak histories. Prints each history that PostgreSQL
+# could not have produced, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;

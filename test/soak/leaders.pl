@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/judges/PgHaApplicationJudge.pm. Started by scripts/soak leaders. Prints what each application with
-# a finding has seen, and then exits with 1.
+# The long run of t/lib/judges/PgHaApplicationJudge.pm. Started by scripts/soak leaders. Prints what each application
+# with a finding has seen, and then exits with 1.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/clients/PgHaCrowd.pm: thousands of clients share a pool while the primary is killed again and again.
-# Started by scripts/soak pool. Prints a table.
+# The long run of t/lib/clients/PgHaCrowd.pm: thousands of clients share a pool while the primary is killed again and
+# again. Started by scripts/soak pool. Prints a table.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The long run of t/lib/judges/PgHaSlotJudge.pm, or with --measure that of t/lib/judges/PgHaSlotTimes.pm. Started by scripts/soak
-# slots. Prints a line for each fault, and exits with status 1 after a finding.
+# The long run of t/lib/judges/PgHaSlotJudge.pm, or with --measure that of t/lib/judges/PgHaSlotTimes.pm. Started by
+# scripts/soak slots. Prints a line for each fault, and exits with status 1 after a finding.
 use strict;
 use warnings;
 use FindBin;

@@ -367,7 +367,7 @@ sub clone {
     my ($self, $name, $from) = @_;
     $self->must_run("$self->{bindir}/pg_basebackup", '-D', $self->data($name), '-h', $self->node($from)->{host}, '-p', $self->node($from)->{port},
         qw(-U postgres -c fast --no-sync));
-    $self->bring_secret($name, $self->secret($from)) if -e $self->secret($from);    # the last release has it in the copy
+    $self->bring_secret($name, $self->secret($from)) if -e $self->secret($from);    # a server without pg_ha has none
     $self->write_node_settings($name);
 }
 

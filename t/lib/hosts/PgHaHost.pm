@@ -9,8 +9,7 @@ use warnings;
 use Digest::MD5 qw(md5_hex);
 use File::Basename qw(dirname);
 use File::Find qw(find);
-use File::Path qw(remove_tree);
-use File::Temp qw(tempdir);
+use File::Temp ();
 use PgHaNamespaces;
 use Test::More;
 
@@ -49,17 +48,14 @@ END
 
 sub import {
     return if $ENV{PG_HA_OWN_HOST};
-    my $base = tempdir('pg_ha-h-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
-    local @ENV{qw(PG_HA_OWN_HOST PG_HA_TMP)} = (1, $base);
-    if (my $reason = PgHaNamespaces::unavailable(@namespaces, 'sh', '-ec', $prepare, 'sh', 'true')) {
-        remove_tree($base);
-        plan skip_all => $reason;
-    }
-    chown +(getpwnam 'postgres')[ 2, 3 ], $base;
-    chmod 0755, $base;
-    my $status = system 'unshare', @namespaces, 'sh', '-ec', $prepare, 'sh', $^X, $0, @ARGV;
-    remove_tree($base) if $status == 0;
-    exit($status >> 8 || $status & 127);
+    my $reason = do {
+        local $ENV{PG_HA_TMP} = my $scratch = File::Temp->newdir;
+        PgHaNamespaces::unavailable(@namespaces, 'sh', '-ec', $prepare, 'sh', 'true');
+    };
+    plan skip_all => $reason if $reason;
+    local $ENV{PG_HA_OWN_HOST} = 1;
+    delete local $ENV{PG_HA_PORT_LOCKS};    # it shares no port
+    return PgHaNamespaces::run_again(@namespaces, 'sh', '-ec', $prepare, 'sh');
 }
 
 # Installs pg_ha on overlays, and gives the test empty directories for Debian's clusters. Returns the major version.

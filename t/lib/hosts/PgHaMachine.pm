@@ -60,12 +60,6 @@ END
 sub hold_pg_rewind { PgHaCluster::write_file("$_[0]{dir}/hold", ''); }
 sub let_pg_rewind_go { unlink "$_[0]{dir}/hold" or die "unlink: $!"; }
 
-# The phase that a rejoin of this node is in.
-sub rejoin_phase {
-    my ($self, $name) = @_;
-    return PgHaCluster::read_file($self->state_directory($name) . '/rejoin') =~ m{^phase (\S+)$}m ? $1 : '';
-}
-
 # The processes of the machine have been killed: the first took the others with it.
 sub remove_groups {
     my ($group) = @_;

@@ -6,22 +6,15 @@ package PgHaMounts;
 
 use strict;
 use warnings;
-use File::Basename qw(dirname);
-use File::Path qw(remove_tree);
-use File::Temp qw(tempdir);
+use PgHaNamespaces;
 
 sub import {
     return if $> != 0 || $ENV{PG_HA_MOUNTS};
     return if system('unshare --mount --ipc --propagation private mount -t tmpfs none /mnt 2>/dev/null') != 0;    # a container, a chroot
-    my $base = tempdir('pg_ha-m-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
-    chown +(getpwnam 'postgres')[2, 3], $base;
-    chmod 0755, $base;
-    local @ENV{qw(PG_HA_MOUNTS PG_HA_TMP)} = (1, $base);
-    local $ENV{PG_HA_PORT_LOCKS} = $ENV{PG_HA_PORT_LOCKS} // dirname($base);    # ports are shared with all others
+    local $ENV{PG_HA_MOUNTS} = 1;
+    local $ENV{PG_HA_PORT_LOCKS} = $ENV{PG_HA_PORT_LOCKS} // PgHaNamespaces::temporary_directory();    # ports are shared with all others
     # New file systems repeat their inodes, from which PostgreSQL takes its System V keys.
-    my $status = system 'unshare', '--mount', '--ipc', '--propagation', 'private', $^X, $0, @ARGV;
-    remove_tree($base) if $status == 0;
-    exit($status >> 8 || $status & 127);
+    PgHaNamespaces::run_again(qw(--mount --ipc --propagation private));
 }
 
 sub possible { return $ENV{PG_HA_MOUNTS}; }
