@@ -262,7 +262,7 @@ sub exit_status { return $exited{ $_[0]->postmaster($_[1]) }; }    # as wait(2) 
 # The client that writes under a test: one session to each server, unless the first call has other options.
 sub ledger {
     my ($self, %options) = @_;
-    return $self->{ledger} //= PgHaLedger->new($self, sessions => 1, pipelined => 0, pause_us => 4000, rest_factor => $options{pause_us} ? 1 : 6, %options);
+    return $self->{ledger} //= PgHaLedger->new($self, sessions => 1, pipelined => 0, pause_us => 4000, rest_factor => $options{pause_us} ? 1 : 15, %options);
 }
 
 sub must_run {
