@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A cluster of three goes to another major version by logical replication, as docs/major-upgrade.md says: people write until
-# the last step, and nothing is lost, also on the way back.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
+# the last step, and nothing is lost, also on the way back.
 use strict;
 use warnings;
 use FindBin;
@@ -13,7 +13,6 @@ use Test::More;
 use Time::HiRes qw(time);
 
 my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/soak major-upgrade\n" if grep { !$_ } values %bindir;
 
 my @old = qw(london paris rome);
 my $cluster = PgHaCluster->new(limit => 600, bindir => $bindir{old}, nodes => [@old, 'berlin'], settings => 'wal_level = logical');

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A cluster of three goes to another major version by pg_upgrade, step by step as docs/major-upgrade.md says: nothing is lost,
-# and afterwards a failover works.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
+# and afterwards a failover works.
 use strict;
 use warnings;
 use FindBin;
@@ -15,7 +15,6 @@ use Test::More;
 use Time::HiRes qw(time);
 
 my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/soak major-upgrade\n" if grep { !$_ } values %bindir;
 
 my $hosts = PgHaManualHosts->new(limit => 900, bindir => $bindir{old});
 $hosts->add_program(pgbackrest => qq{PATH='$ENV{PATH}' exec pgbackrest "\$@"});    # the one that knows both versions
