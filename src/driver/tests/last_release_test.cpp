@@ -183,6 +183,12 @@ TEST_F(LastRelease, EachMessageOf1_6IsWrittenAndReadAsByThatRelease) {
     EXPECT_EQ(outside_board().said_by(NodeId{1}), samples::outside_of_1_6());
 }
 
+// A primary of 1.6 also lists its schema's requirements, for standbys of 1.5.
+TEST_F(LastRelease, TheSchemaResultsOf1_6AreReadBesideItsList) {
+    const MemberReport sender = sender_of_heartbeat(release_1_6 + "/listing_heartbeat");
+    EXPECT_EQ(outside_board().said_by(sender.id).schema, samples::outside_of_1_6().schema);
+}
+
 TEST_F(LastRelease, TheDefectsOf1_6KeepTheirBits) {
     unsigned bit = 26;
     for (const Defect defect : {Defect::certificate_expired, Defect::wraparound_near, Defect::schema_fails,

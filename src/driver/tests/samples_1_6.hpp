@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The values that release 1.6 has encoded in test/releases/1.6/frames: each kind of message between members, with each
-// of its fields except the schema list for 1.5 and the age of measurements. The values must stay as they are.
+// of its fields except the schema list, which is in listing_heartbeat. The values must stay as they are.
 #pragma once
 
 #include "core/message.hpp"
@@ -55,7 +55,8 @@ inline MemberReport report_of_1_6(std::uint64_t number) {
     report.parameters = {100, 8, 10, 5, 64};
     report.rejoins = {{NodeId{4}, true, 20, 21}};
     report.reads_only = report.two_zones = report.may_lead = is_odd;
-    report.keeps_record = report.cannot_save = !is_odd;
+    report.cannot_save = !is_odd;
+    report.keeps_record = true;
     report.zone = "east";
     report.fitness = {0x8000001, "a defect", is_odd, Candidacy::last_resort, std::chrono::milliseconds(22)};
     report.fitness->flush_unproven = is_odd;
@@ -72,6 +73,7 @@ inline Outside outside_of_1_6() {
     outside.resources.set(Resource::copied_segments, 300);
     outside.resources.set(Resource::copy_failures, 2);
     outside.resources.set(Resource::backup_seconds, 5400);
+    outside.resources.age_s = 24;
     outside.authorizations = {RequestDigest{1, 0, 2}};
     outside.switchover = RelayedSwitchover{9, Term{4}, NodeId{2}, "it lags", true};
     outside.readiness = {{NodeId{3}}, {0, 1, 65535}, 7, true};
@@ -108,7 +110,12 @@ inline std::vector<Message> messages_of_1_6() {
     const Version version = {Term{3}, 17};
     const std::vector<Body> bodies = {
         heartbeat_of_1_6(),
-        HeartbeatReply{Instant{Duration{31}}, true, version, report_of_1_6(1), {report_of_1_6(2)}},
+        HeartbeatReply{.sent = Instant{Duration{31}},
+                       .follows = true,
+                       .config_version = version,
+                       .self = report_of_1_6(1),
+                       .table = {report_of_1_6(2)},
+                       .promised = std::chrono::milliseconds(1500)},
         HeartbeatReply{.config_version = {},
                        .self = report_of_1_6(1),
                        .rumours = heartbeat_of_1_6().rumours,
