@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Members of the last release and of this one live in one cluster while it is updated, and again if the update is taken
-// back.  test/releases holds what releases 1.0 to 1.6 have written.  New fields may come, but what one says and stores has to
-// be read and written here as it does it: then it can do the same with ours, which it reads as far as it knows.
+// test/releases holds what earlier releases have written.  Members of 1.6 and of this release live in one cluster during an
+// update and on the way back, so the messages of 1.6 are read and written here as it does it.  Of each release since 1.0, the
+// stored files are read whole.
 #include "driver/codec.hpp"
 #include "driver/outside.hpp"
 #include "driver/rejoin_journal.hpp"
@@ -11,8 +11,6 @@
 #include "samples_1_6.hpp"
 #include "wire.pb.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -25,12 +23,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-const std::string last_release = PG_HA_SOURCE_DIR "/test/releases/1.0";
+const std::string release_1_0 = PG_HA_SOURCE_DIR "/test/releases/1.0";
 const std::string release_1_1 = PG_HA_SOURCE_DIR "/test/releases/1.1";
 const std::string release_1_2 = PG_HA_SOURCE_DIR "/test/releases/1.2";
 const std::string release_1_3 = PG_HA_SOURCE_DIR "/test/releases/1.3";
-const std::string release_1_4 = PG_HA_SOURCE_DIR "/test/releases/1.4";
-const std::string release_1_5 = PG_HA_SOURCE_DIR "/test/releases/1.5";
 const std::string release_1_6 = PG_HA_SOURCE_DIR "/test/releases/1.6";
 
 std::string content_of(const std::string &path) {
@@ -57,21 +53,8 @@ protected:
     std::string directory_;
 };
 
-TEST_F(LastRelease, EachMessageIsReadAndWouldBeSaidInTheSameBytes) {
-    std::ifstream frames(last_release + "/frames");
-    std::size_t kinds = 0;
-    for (std::string line; std::getline(frames, line); ++kinds) {
-        const std::string bytes = from_hex(line);
-        const std::optional<Message> message = decode_message(bytes);
-        ASSERT_TRUE(message) << line;
-        EXPECT_EQ(kinds, message->body.index());
-        EXPECT_EQ(bytes, encode(*message)) << line;
-    }
-    EXPECT_EQ(10u, kinds);
-}
-
 TEST_F(LastRelease, StateAndEchoAreReadAndWouldBeWrittenInTheSameBytes) {
-    const StateView view = read_state(last_release, last_release + "/pg_ha.echo");
+    const StateView view = read_state(release_1_0, release_1_0 + "/pg_ha.echo");
     ASSERT_EQ(StateCondition::valid, view.condition);
     EXPECT_EQ("paris", view.state.node_name);
     EXPECT_EQ(3u, view.state.configuration.members.size());
@@ -86,78 +69,19 @@ TEST_F(LastRelease, StateAndEchoAreReadAndWouldBeWrittenInTheSameBytes) {
         state.configuration.version.term = static_cast<Term>(term - 1);
         ASSERT_TRUE(file.save(state));
     }
-    EXPECT_TRUE(content_of(last_release + "/state") == content_of(ours + "/state"));
+    EXPECT_TRUE(content_of(release_1_0 + "/state") == content_of(ours + "/state"));
     // It ignores what stands in the place of by_hand, and behind its own bytes.
-    const std::optional<Echo> theirs = read_echo(last_release + "/pg_ha.echo");
+    const std::optional<Echo> theirs = read_echo(release_1_0 + "/pg_ha.echo");
     ASSERT_TRUE(theirs);
     EXPECT_EQ(read_echo(echo), (Echo{theirs->node, theirs->saves, state.by_hand, state.writes_on}));
     std::filesystem::remove(echo);
     ASSERT_TRUE(write_echo(echo, *theirs));
-    EXPECT_EQ(content_of(last_release + "/pg_ha.echo"), content_of(echo));
+    EXPECT_EQ(content_of(release_1_0 + "/pg_ha.echo"), content_of(echo));
 }
 
 TEST_F(LastRelease, TheJournalOfARewindIsRead) {
-    EXPECT_EQ(RejoinPhase::done, read_rejoin_journal(last_release).phase);
-    EXPECT_EQ("rewound to timeline 7 of paris", read_rejoin_journal(last_release).text);
-}
-
-TEST_F(LastRelease, EachMessageSince1_1IsDecodedAndEncodedToTheSameBytes) {
-    for (const auto &[release, count] : {std::pair(release_1_1, 10u), std::pair(release_1_2, 12u),
-                                         std::pair(release_1_3, 12u), std::pair(release_1_4, 2u)}) {
-        std::ifstream frames(release + "/frames");
-        std::set<std::size_t> kinds;
-        for (std::string line; std::getline(frames, line);) {
-            const std::string bytes = from_hex(line);
-            const std::optional<Message> message = decode_message(bytes);
-            ASSERT_TRUE(message) << line;
-            kinds.insert(message->body.index());
-            EXPECT_EQ(bytes, encode(*message)) << line;
-        }
-        EXPECT_EQ(count, kinds.size()) << release;
-    }
-}
-
-// Equal bytes do not show that each value has reached its own field.
-TEST_F(LastRelease, TheSuccessorTheDefectAndTheKeepaliveOf1_4AreRead) {
-    std::ifstream frames(release_1_4 + "/frames");
-    std::string first, second;
-    frames >> first >> second;
-    const auto heartbeat = std::get<Heartbeat>(decode_message(from_hex(first)).value().body);
-    EXPECT_EQ(heartbeat.successor, NodeId{7});
-    EXPECT_EQ(heartbeat.self.fitness.value().defects, bit_of(Defect::cannot_archive));
-    const auto reply = std::get<HeartbeatReply>(decode_message(from_hex(second)).value().body);
-    EXPECT_TRUE(reply.from_keepalive);
-    EXPECT_FALSE(reply.follows);
-}
-
-// Throws if the release's heartbeat is unreadable.
-Outside outside_in_heartbeat_of(const std::string &release) {
-    const Message message = decode_message(content_of(release + "/heartbeat")).value();
-    return outside_board().said_by(std::get<Heartbeat>(message.body).self.id);
-}
-
-TEST_F(LastRelease, TheRelayedSwitchoverAndTheReadinessOf1_3AreRead) {
-    const Outside said = outside_in_heartbeat_of(release_1_3);
-    EXPECT_EQ(said.switchover, (RelayedSwitchover{9, Term{4}, NodeId{2}, "it lags"}));
-    EXPECT_EQ(said.readiness, (SharedReadiness{{NodeId{3}}, {0, 1, 65535}, 7, true}));
-}
-
-TEST_F(LastRelease, TheLockHoldersAndTheSecondRepositoryOf1_4AreRead) {
-    Outside expected;
-    expected.switchover = RelayedSwitchover{9, Term{4}, NodeId{2}, std::nullopt, true};
-    expected.reserves_transactions = true;
-    expected.resources.set(Resource::copied_segments, 300);
-    expected.resources.set(Resource::copy_failures, 2);
-    EXPECT_EQ(outside_in_heartbeat_of(release_1_4), expected);
-}
-
-TEST_F(LastRelease, TheFailedLoginTheCheckpointAndTheSuccessorOf1_5AreRead) {
-    Outside expected;
-    expected.failed_role = "app";
-    expected.failed_database = "shop";
-    expected.checkpoint_redo = Lsn{0x5000028};
-    expected.successor = NodeId{3};
-    EXPECT_EQ(outside_in_heartbeat_of(release_1_5), expected);
+    EXPECT_EQ(RejoinPhase::done, read_rejoin_journal(release_1_0).phase);
+    EXPECT_EQ("rewound to timeline 7 of paris", read_rejoin_journal(release_1_0).text);
 }
 
 // Throws if the heartbeat is unreadable.
@@ -309,7 +233,7 @@ TEST_F(LastRelease, StateEchoAndJournalOf1_2And1_3And1_6AreReadCompletely) {
 // Our successors will record more than we know.  Two members that pass it on must not have two records of one version.
 TEST_F(LastRelease, WhatALaterVersionRecordsIsStoredAndPassedOn) {
     const std::string field = "\xC2\x3E\x03new"; // number 1000, with 3 bytes
-    DurableState state = read_state(last_release, last_release + "/pg_ha.echo").state;
+    DurableState state = read_state(release_1_0, release_1_0 + "/pg_ha.echo").state;
     const std::string before = encode(state);
     state.configuration.unknown = state.configuration.members[1].unknown = field;
     wire::DurableState later;
@@ -324,30 +248,7 @@ TEST_F(LastRelease, WhatALaterVersionRecordsIsStoredAndPassedOn) {
     EXPECT_FALSE(decode_state(later.SerializeAsString())) << "so much would not fit the state file";
 }
 
-// That release still drops what it does not know, so this one records nothing more before somebody wants it, and the core
-// refuses that as long as a member runs that release (node_settings.cpp).
-TEST_F(LastRelease, NothingIsRecordedThatItDoesNotKnow) {
-    const auto highest_field = [](const google::protobuf::MessageLite &message) {
-        const std::string bytes = message.SerializeAsString();
-        google::protobuf::io::CodedInputStream in(reinterpret_cast<const std::uint8_t *>(bytes.data()), static_cast<int>(bytes.size()));
-        int highest = 0;
-        while (const std::uint32_t tag = in.ReadTag()) {
-            highest = std::max(highest, google::protobuf::internal::WireFormatLite::GetTagFieldNumber(tag));
-            EXPECT_TRUE(google::protobuf::internal::WireFormatLite::SkipField(&in, tag));
-        }
-        return highest;
-    };
-    DurableState state = read_state(last_release, last_release + "/pg_ha.echo").state;
-    Configuration &record = state.configuration;
-    record.paused = true;
-    record.recorded_by = record.members[0].id;
-    wire::DurableState said;
-    ASSERT_TRUE(said.ParseFromString(encode(state)));
-    EXPECT_EQ(12, highest_field(said.configuration()));
-    EXPECT_EQ(7, highest_field(said.configuration().members(0)));
-}
-
-// It drops a whole message over a value of an enumeration that it does not know.  Where this fails, a new value has
+// Release 1.6 drops a whole message over a value of an enumeration that it does not know.  Where this fails, a new value has
 // come: it may be sent only where every member knows it, or has to go by an older one's number.
 TEST_F(LastRelease, NoValueIsSentThatItWouldDropTheMessageFor) {
     const auto known_to_us = [](auto set) {
