@@ -78,14 +78,13 @@ turn_configuration_off() {
 }
 
 downgrade() {
-    local host old
-    old=$(dpkg-deb -f "$earlier"/pg-ha-router_*.deb Version)
-    turn_configuration_off
-    primary_sql "$(upgrades "Downgrading pg_ha" 1 1 | sed "s/'1[.]3'/'$old'/")"
+    local host
     wait_for 60 "the cluster is healthy" has_voters db1 3
-    for host in "${servers[@]}"; do upgrades "Downgrading pg_ha" 5 1 | do_on "$host" "the old packages"; done
-    upgrades "Downgrading pg_ha" 5 1 | sed 's| [^ ]*/postgresql-[^ ]*||' | do_on witness "the router's old package"
-    upgrades "Downgrading pg_ha" 5 2 | do_on db2 "the restart"
+    for host in "${servers[@]}"; do upgrades "Downgrading pg_ha" 4 1 | do_on "$host" "the old packages"; done
+    upgrades "Downgrading pg_ha" 4 1 | sed 's| [^ ]*/postgresql-[^ ]*||' | do_on witness "the router's old package"
+    upgrades "Downgrading pg_ha" 4 2 | do_on db2 "the restart"
+    turn_configuration_off
+    primary_sql "$(upgrades "Downgrading pg_ha" 5 1)"
     all_run "$earlier"
 }
 

@@ -172,12 +172,12 @@ sub start_updated {
     return "start $name" . ($self->{runs_old}{$name} ? ', which runs the last release now' : '');
 }
 
-# From its next start on.  The last release does not look for the secret where this one keeps it.
+# From its next start on.
 sub run_release {
     my ($self, $name, $last) = @_;
     my $cluster = $self->{cluster};
     my $bindir = $last ? $self->{last_release} : $cluster->{bindir};
-    $cluster->node($name)->{command} = [ "$bindir/postgres", '-D', $cluster->data($name), '-c', 'pg_ha.secret_file=' . $cluster->secret($name) ];
+    $cluster->node($name)->{command} = [ "$bindir/postgres", '-D', $cluster->data($name) ];
     $self->{runs_old}{$name} = $last;
 }
 
@@ -200,7 +200,7 @@ sub new_server {
 # On the primary, again and again until everybody is home.
 sub tidy_up {
     my ($self, $primary) = @_;
-    $self->{cluster}->try_sql($primary, 'SELECT ha_set(name, usual) FROM ' . $self->changed_settings, 10) unless $self->{last_release};
+    $self->{cluster}->try_sql($primary, 'SELECT ha_set(name, usual) FROM ' . $self->changed_settings, 10);
     $self->see_off($primary) if -e $self->{cluster}->data($self->{guest}) && !$self->running_orders;
 }
 

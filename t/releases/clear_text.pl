@@ -1,20 +1,17 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster that the last release has set up replicates in clear text. It keeps doing so during and after its update,
+# A cluster that release 1.6 has set up replicates in clear text. It keeps doing so during and after its update,
 # and takes new members. pg_hactl rotate --tls converts it while a client writes, but not beside an old member.
-#
-# Started by scripts/mixed-versions, which has both versions built.
 use strict;
 use warnings;
 use FindBin;
-use lib glob "$FindBin::Bin/../../t/lib/*";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaReleases qw(1.6);
 use Test::More;
 
-my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
-
+my %bindir = (old => bindir_of('1.6'), new => bindir_of('new'));
 my $cluster = PgHaCluster->new(limit => 900);
 my %ctl = map { $_ => PgHaCtl->new($cluster) } keys %bindir;
 $ctl{$_}{program} = "$bindir{$_}/pg_hactl" for keys %bindir;
@@ -26,14 +23,6 @@ sub set_up {
     $ctl{$version}->says(0, qr/primary london/, "the $version $command[0] on $name", @command,
         '-D', $cluster->data($name), $ctl{$version}->own_settings($name), '--advertise-address', '127.0.0.1');
     return $cluster->adopt($name);
-}
-
-sub update {
-    my ($name) = @_;
-    $cluster->stop($name);
-    $cluster->node($name)->{command} = [ "$bindir{new}/postgres", '-D', $cluster->data($name) ];
-    $cluster->start($name);
-    return $cluster->wait_home($name);
 }
 
 set_up('london', 'old', 'create', map { ('-c', $_) } 'fsync=off', 'shared_buffers=16MB', "unix_socket_directories=$dir",
@@ -54,7 +43,10 @@ my @convert = ('rotate', '--tls', '-D', $cluster->data('rome'));
 $ctl{new}->says(1, qr/stopped at .*HINT/s, 'beside old members, the conversion is refused', @convert);
 is($cluster->sql('rome', 'SHOW ssl'), 'off', '... before any change');
 
-update($_) for qw(paris london);
+for my $name (qw(paris london)) {
+    restart_with($cluster, $name, 'new');
+    $cluster->wait_home($name);
+}
 my $primary = $cluster->wait_whole;
 $cluster->sql($primary, 'ALTER EXTENSION pg_ha UPDATE');
 $cluster->poll($_, q{SELECT to_regproc('ha_set_replication_tls') IS NULL}, 'f', "$_ has the new interface")

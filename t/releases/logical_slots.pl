@@ -1,21 +1,20 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The logical slots of a cluster of release 1.6 survive the rolling update to this tree, with and without the failover
-# option, and their consumers miss no change. Started by scripts/mixed-versions.
+# option, and their consumers miss no change.
 use strict;
 use warnings;
 use FindBin;
-use lib glob "$FindBin::Bin/../../t/lib/*";
+use lib glob "$FindBin::Bin/../lib/*";
 use List::Util qw(uniq);
+use PgHaReleases qw(1.6);
 use PgHaSafety;
 use PgHaSlotScenes;
 use Test::More;
 
-my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
 plan skip_all => 'logical slots are copied from PostgreSQL 17 on' if !PgHaSlotScenes::copies_slots();
 
-my $cluster = PgHaSlotScenes->new(bindir => $bindir{old}, settings => "sync_replication_slots = on\n");
+my $cluster = PgHaSlotScenes->new(bindir => bindir_of('1.6'), settings => "sync_replication_slots = on\n");
 $cluster->start_all;
 $cluster->sql('london', $_) for 'CREATE TABLE news (id serial)',
     q{SELECT pg_create_logical_replication_slot('marked', 'test_decoding', failover => true)};
@@ -32,9 +31,7 @@ sub write_and_consume {
 
 sub update {
     my ($name) = @_;
-    $cluster->stop($name);
-    $cluster->node($name)->{command} = [ "$bindir{new}/postgres", '-D', $cluster->data($name) ];
-    $cluster->start($name);
+    restart_with($cluster, $name, 'new');
     return $cluster->settled_primary;
 }
 

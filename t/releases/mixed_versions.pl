@@ -1,49 +1,34 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A rolling update from the last release to this tree, and the way back, under a writing client: standbys first, a
-# switchover, the old primary.  In the middle of each, while both versions run, the primary dies and comes home by a
-# rewind.  No row is lost, every server keeps its identity and its vote, and nothing crashes.  What release 1.0 would
-# forget of the record is not set beside it; and a record that has it does no harm when the old release comes back.
+# The update from release 1.6 to this tree, and the way back, in the order of docs/upgrades.md and under a writing client: standbys
+# first, a switchover, the old primary, and then the extension.  In the middle of each, while both versions run, the primary dies and
+# comes home by a rewind.  No row is lost, every server keeps its identity and its vote, and nothing crashes.
 #
-# If the last release has a router, clients also write through the routers of both releases all the time.  The primary's role
-# passes from either release to the other, by a switchover and by a crash with commits in flight.  No row is lost or doubled,
-# and no session ends.
-#
-# Started by scripts/mixed-versions, which has both versions built.
+# Clients also write through the routers of both releases all the time.  The primary's role passes from either release to the other,
+# by a switchover and by a crash with commits in flight.  No row is lost or doubled, and no session ends.
 use strict;
 use warnings;
 use FindBin;
-use lib glob "$FindBin::Bin/../../t/lib/*";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaReleases qw(1.6);
 use PgHaRoutedClients;
 use PgHaScenes;
 use Test::More;
 
-my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
+my %release = (old => '1.6', new => 'new');
+my %bindir = map { $_ => bindir_of($release{$_}) } keys %release;
 
-my ($old_release) = `$bindir{old}/pg_hactl --version` =~ /(\d+\.\d+)$/ or die "the old pg_hactl reports no version\n";
-
-# A router uses only members of a release that has one.  A learned lease would shrink until a busy machine elects by itself.
-my $has_routers = $old_release !~ /^1\.[01]$/;
-my $cluster = PgHaCluster->new(limit => 900, settings => $has_routers ? "pg_ha.lease_duration = '3s'" : '');
-my (%runs, @clients);
-
-sub set_version {
-    my ($name, $version) = @_;
-    my $node = $cluster->node($name);
-    # Release 1.0 does not find the secret by itself where this one has moved it.
-    my @moved = $version eq 'old' && $old_release eq '1.0' && -e $cluster->secret($name) ? ('-c', 'pg_ha.secret_file=' . $cluster->secret($name)) : ();
-    $node->{command} = [ "$bindir{$version}/postgres", '-D', $node->{data}, @moved ];
-    $runs{$name} = $version;
-}
+# A learned lease would shrink until a busy machine elects by itself.
+my $cluster = PgHaCluster->new(limit => 900, bindir => $bindir{old}, settings => "pg_ha.lease_duration = '3s'");
+my %runs = map { $_ => 'old' } $cluster->names;
+my @clients;
 
 sub change {
     my ($name, $version) = @_;
-    $cluster->stop($name);
-    set_version($name, $version);
-    $cluster->start($name);
+    restart_with($cluster, $name, $release{$version});
+    $runs{$name} = $version;
     my $primary = $cluster->wait_home($name);
     $cluster->wait_whole;
     $cluster->ledger->wait(200, "$name runs the $version version, $primary leads");
@@ -76,11 +61,9 @@ sub pg_hactl_understands {
 sub die_and_come_home {
     my ($old) = @_;
     $cluster->keep_standbys($old);
-    if (@clients) {
-        $cluster->ledger->stop;
-        PgHaRoutedClients::commit_without_answer($old, @clients);
-        $cluster->ledger->start;
-    }
+    $cluster->ledger->stop;
+    PgHaRoutedClients::commit_without_answer($old, @clients);
+    $cluster->ledger->start;
     $cluster->ledger->wait(100, "on $old");
     $_->wait_for_rows("on $old") for @clients;
     $cluster->diverge($old, 500);
@@ -117,22 +100,6 @@ sub primary_of_all {
     return $primary;
 }
 
-# The function of the new library, whatever interface the database has.
-sub set_for_cluster {
-    my ($primary, $name, $value) = @_;
-    my (undef, $out, $err) = $cluster->try_sql($primary,
-        "CREATE FUNCTION pg_temp.ha_set(text, text) RETURNS text AS 'pg_ha', 'ha_set' LANGUAGE C STRICT; SELECT pg_temp.ha_set('$name', '$value')", 30);
-    return "$out$err";
-}
-
-sub refuses_what_would_be_forgotten {
-    my ($old) = @_;
-    my $primary = $cluster->wait_whole;
-    return if $old_release ne '1.0' || $runs{$primary} ne 'new' || $runs{$old} ne 'old';
-    like(set_for_cluster($primary, 'min_sync_standbys', 1), qr/runs release 1.0, which .*update that server first/, "$primary does not set what $old would forget");
-    like(set_for_cluster($primary, 'lease_duration', '3s'), qr/lease_duration = 3s in the whole cluster/, 'but a lease');
-}
-
 # Standbys first.  When one of them runs the version, the primary dies, and members of both versions elect.  When two run it, the
 # third takes the primary's role from them, gives it back, takes it again and dies, so that its successor has the other version.
 sub change_all {
@@ -146,18 +113,15 @@ sub change_all {
     change($standbys[1], $version);
     hand_over_to($_) for $standbys[0], $first;
     die_and_come_home(primary_of_all());
-    refuses_what_would_be_forgotten($first);
     change($first, $version);
     pg_hactl_understands('after the change');
 }
 
-set_version($_, 'old') for $cluster->names;
-$cluster->{bindir} = $bindir{old};
 $cluster->start_all;
 make_filler($cluster, 100);
 $cluster->ledger->start;
 $cluster->ledger->wait(200, 'all run the old version');
-@clients = map { PgHaRoutedClients->new($cluster, $_, $bindir{$_}) } $has_routers ? qw(old new) : ();
+@clients = map { PgHaRoutedClients->new($cluster, $_, $bindir{$_}) } qw(old new);
 my $before = $cluster->sql('london', $members);
 
 change_all('new');
@@ -166,10 +130,10 @@ my $primary = $cluster->wait_whole;
 $cluster->sql($primary, 'ALTER EXTENSION pg_ha UPDATE');
 is($cluster->sql($primary, 'SELECT count(ha_members::text) FROM ha_members'), 3, 'the new interface is there');
 pg_hactl_understands('with the new interface');
-is($cluster->sql($cluster->wait_whole, q{SELECT ha_set('min_sync_standbys', '1')}), 'min_sync_standbys = 1 in the whole cluster', 'now it is set');
+is($cluster->sql($cluster->wait_whole, q{SELECT ha_set('min_sync_standbys', '1')}), 'min_sync_standbys = 1 in the whole cluster', 'a protocol setting is set');
 
-$cluster->sql($cluster->wait_whole, qq{DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION "$old_release"});
 change_all('old');
+$cluster->sql($cluster->wait_whole, q{DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION '1.6'});
 same_members($before, 'taken back');
 $primary = $cluster->wait_whole;
 $cluster->ledger->verify($primary);

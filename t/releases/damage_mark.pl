@@ -1,23 +1,21 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A primary of release 1.6 shows its mark of damage only in its next reports. This tree waits for them before it
-# replaces a standby's data, and takes a refused query for no answer. Started by scripts/mixed-versions.
+# replaces a standby's data, and takes a refused query for no answer.
 use strict;
 use warnings;
 use FindBin;
-use lib glob "$FindBin::Bin/../../t/lib/*";
+use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaReleases qw(1.6);
 use Test::More;
-
-my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
 
 my $cluster = PgHaCluster->new(limit => 600, settings => "pg_ha.lease_duration = '60s'\n");
 my $ctl = PgHaCtl->new($cluster);
 my $output = $cluster->dir . '/reinit.log';
 my @reinit = ('reinit', '-D', $cluster->data('rome'), '--dry-run');
-$cluster->node('london')->{command} = [ "$bindir{old}/postgres", '-D', $cluster->data('london') ];
+run_release($cluster, 'london', '1.6');
 $cluster->start_all;
 
 # -- the primary reports again only after reinit has asked
