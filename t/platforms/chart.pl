@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The Helm chart without a cluster: its values reach the objects, it refuses bad values by name, and it keeps what
-# Kubernetes cannot change in a release of 1.4. scripts/check-containers runs it.
+# Kubernetes cannot change in a release of 1.6. scripts/check-containers runs it.
 use strict;
 use warnings;
 use FindBin;
@@ -154,11 +154,11 @@ is_deeply($child->{'Service/shop-db'}{spec}{selector}, { app => 'shop-db' }, "it
 ok(objects('myDb: {fullnameOverride: shop}', @parent)->{'StatefulSet/shop'}, 'it can keep the names of 1.4');
 refuses('set fullnameOverride to shop', 'myDb: {}', @parent);
 
-# -- an upgrade from 1.4 and 1.5, also with --reuse-values, which replaces the chart's defaults
+# -- an upgrade from 1.6, also with --reuse-values, which replaces the chart's defaults
 
-SKIP: for my $release (qw(559379e4 0dd1579d)) {
-    skip 'needs the git history', 1 if (run('sh', '-ec', 'git -C "$0" archive $3 contrib/helm | tar -xC "$1";'
-        . 'cp -rT "$2" "$1/reused"; cp "$1/contrib/helm/values.yaml" "$1/reused"', $root, $dir, $chart, $release))[0];
+SKIP: {
+    skip 'needs the git history', 1 if (run('sh', '-ec', 'git -C "$0" archive 8567c1f4 contrib/helm | tar -xC "$1";'
+        . 'cp -rT "$2" "$1/reused"; cp "$1/contrib/helm/values.yaml" "$1/reused"', $root, $dir, $chart))[0];
     my $values = 'storage: {className: fast}, backups: {repository: "s3://b"}';
     my ($old, @new) = map { objects($values, 'db', $_) } "$dir/contrib/helm", $chart, "$dir/reused";
     my @fixed = qw(selector serviceName podManagementPolicy volumeClaimTemplates clusterIP ports);
@@ -166,7 +166,7 @@ SKIP: for my $release (qw(559379e4 0dd1579d)) {
         my ($all) = @_;
         return { map { ($_ => $all->{$_} && [ @{ $all->{$_}{spec} }{@fixed} ]) } keys %$old };
     };
-    is_deeply($kept->($_), $kept->($old), "names, selectors and claims are those of $release") for @new;
+    is_deeply($kept->($_), $kept->($old), 'names, selectors and claims are those of 1.6') for @new;
 }
 
 # -- bad values

@@ -25,7 +25,7 @@ upgrade_release() {
     say 'tlsSecret: db-tls' >>values.yaml
     # This variable applies only to an empty cluster, so the upgrade must ignore it.
     say 'podSpec: {containers: [{name: postgres, env: [{name: POSTGRES_USER, value: shop}]}]}' >>values.yaml
-    quietly bash -ec "$(printed 'Upgrading from the chart of 1.4' | sed "s/NEW_IMAGE/$image/")"
+    quietly bash -ec "$(printed 'Upgrading the chart' | sed "s/NEW_IMAGE/$image/")"
 }
 
 addresses_of() { getent hosts "$1" | cut -d ' ' -f 1; }
