@@ -43,7 +43,8 @@ sub setup_command {
     return ("$self->{bindir}/pg_hactl", @arguments, '-D', $self->data($name),
         PgHaCtl->new($self)->own_settings($name), '--advertise-address', $host, map { ('-c', $_) }
         "unix_socket_directories=$self->{dir}", "listen_addresses=$host", "pg_ha.listen_addresses=$host", 'fsync=off',
-        'shared_buffers=16MB', 'archive_mode=on', 'pg_ha.backup_interval=0', 'pg_ha.backup_verify_interval=0');
+        'shared_buffers=16MB', 'archive_mode=on',
+        $self->{given}{schedule} ? () : qw(pg_ha.backup_interval=0 pg_ha.backup_verify_interval=0));
 }
 
 # Only the test's own sessions are let in without a password.
