@@ -38,4 +38,7 @@ void require_startable();
 // The row of ha_health. Returns false while the feature is unused. It may raise.
 bool read_drift(HealthRow *row);
 
+// The row of ha_health for a failed update of an extension that is older than 1.6. Returns false if there is none.
+bool read_update_failure(HealthRow *row);
+
 } // namespace pg_ha::config

@@ -28,6 +28,8 @@
 #include "shared/shmem.hpp"
 #include "shared/watermark.hpp"
 
+#include <string_view>
+
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
@@ -87,16 +89,18 @@ void check_protected() {
              errhint("Set synchronous_commit to on or remote_apply; pg_ha.require_synchronous_commit is on.")));
 }
 
-// That worker answers no client, and no standby may be able to log in before its commit is visible.
-bool repairs_members_login() {
-    return MyBgworkerEntry != nullptr && strcmp(MyBgworkerEntry->bgw_function_name, "pg_ha_login_repair_main") == 0;
+// These workers answer no client, and the next primary repeats their lost commits. They must not wait for a standby:
+// none may be able to log in before the repair is visible, and the update of the extension locks ha_members.
+bool repeats_lost_commits() {
+    const std::string_view worker = MyBgworkerEntry != nullptr ? MyBgworkerEntry->bgw_function_name : "";
+    return worker == "pg_ha_login_repair_main" || worker == "pg_ha_config_main";
 }
 
 // A session that asks for less than a flush on the standbys leaves the promise; it is counted or refused.
 void judge_session() {
     bool synchronous = synchronous_commit >= SYNCHRONOUS_COMMIT_REMOTE_FLUSH;
     ending.confirm = synchronous;
-    ending.unprotected = !synchronous && standbys_wanted() && !repairs_members_login();
+    ending.unprotected = !synchronous && standbys_wanted() && !repeats_lost_commits();
 }
 
 void begin_ending() {

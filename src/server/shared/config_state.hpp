@@ -31,11 +31,22 @@ struct ConfigStatus {
     Text drift;
 };
 
+// How far this primary is with the migration of the extension's SQL (config/extension_update.hpp).
+struct ExtensionUpdate {
+    bool is_done;
+
+    // Why the last attempt has failed; empty if it has not.
+    char failure[sizeof(HealthRow::problem)];
+};
+
 using ConfigDigest = std::array<unsigned char, 32>;
 
 struct ConfigState {
     // Writer: postmaster before recovery, then config worker.
     Versioned<ConfigStatus> status;
+
+    // Writer: config worker.
+    Versioned<ExtensionUpdate> extension_update;
 
     // The proposal that a superuser's session is validating. Writer: that session, which has locked the store.
     Versioned<ConfigDigest> proposed;
