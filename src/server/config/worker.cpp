@@ -4,6 +4,7 @@
 #include "admission.hpp"
 #include "config.hpp"
 #include "core/short_text.hpp"
+#include "extension_update.hpp"
 #include "logins.hpp"
 #include "member_files.hpp"
 #include "shared/compat.hpp"
@@ -45,7 +46,7 @@ constexpr std::size_t cause_bytes_max = 200;
 Guest worker_guest = {};
 
 bool worker_is_wanted() {
-    return loaded_stamp[0] != '\0' || worker_guest.is_wanted() || config_status().failed ||
+    return loaded_stamp[0] != '\0' || worker_guest.is_wanted() || config_status().failed || extension_awaits_check() ||
            boot_now_ns() < pg_atomic_read_u64(&config_state->worker_wanted_until_ns) ||
            newest_reported_version(*cluster_snapshot()) > 0;
 }
@@ -210,6 +211,7 @@ void run_worker() {
         if (keeper.is_due() && !try_in_transaction(keeper, &Keeper::keep) && keeper.lacks_rules())
             try_in_transaction(keeper, &Keeper::keep_rules);
         keeper.publish();
+        update_old_extension();
         worker_guest.step();
         if (keeper.is_unused() && !worker_is_wanted())
             return;
