@@ -480,6 +480,8 @@ Datum ha_health_status(PG_FUNCTION_ARGS) {
         put_check(check);
     if (HealthRow drift; config::read_drift(&drift))
         put_check(drift);
+    if (HealthRow failure; config::read_update_failure(&failure))
+        put_check(failure);
     for (const Which which : both_repositories)
         if (const BackupStatus backups = backup_status(which); backups.configured)
             for (HealthRow check : backups.checks) {
