@@ -94,13 +94,17 @@ target_link_libraries(pg_ha_net PUBLIC pg_ha_driver OpenSSL::SSL OpenSSL::Crypto
 target_compile_definitions(pg_ha_net PRIVATE BOOST_ASIO_NO_DEPRECATED)
 target_compile_options(pg_ha_net PRIVATE -Wno-subobject-linkage) # what is private to a file, seen in a unity build
 
+# HTTP responses and the text of metrics, for the server module, the router and pg_hactl.
+pg_ha_folder(web)
+pg_ha_tests(web)
+
 # What the server module answers over HTTP.  A witness host needs none of it.
 find_path(json_include nlohmann/json.hpp)
 if(json_include)
   include(src/http/page.cmake)
   pg_ha_folder(http ${generated}/page.cpp)
   target_include_directories(pg_ha_http SYSTEM PRIVATE ${json_include})
-  target_link_libraries(pg_ha_http PUBLIC pg_ha_core OpenSSL::SSL OpenSSL::Crypto)
+  target_link_libraries(pg_ha_http PUBLIC pg_ha_core pg_ha_web OpenSSL::SSL OpenSSL::Crypto)
   target_compile_definitions(pg_ha_http PRIVATE BOOST_ASIO_NO_DEPRECATED)
   pg_ha_tests(http)
 endif()
@@ -131,7 +135,7 @@ if(libidn_library)
   file(GLOB router_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/router/*/*.cpp)
   list(FILTER router_sources EXCLUDE REGEX "/src/router/(tests|sim)/")
   pg_ha_folder(router ${router_sources})
-  target_link_libraries(pg_ha_router PUBLIC pg_ha_routing pg_ha_net ${libidn_library} ${program_options_library})
+  target_link_libraries(pg_ha_router PUBLIC pg_ha_routing pg_ha_net pg_ha_web ${libidn_library} ${program_options_library})
   target_compile_options(pg_ha_router PRIVATE -Wno-subobject-linkage)
   set_target_properties(pg_ha_router PROPERTIES POSITION_INDEPENDENT_CODE OFF) # GCC inlines less in code for a library
   target_compile_options(pg_ha_router PRIVATE -fPIE -fno-plt)
@@ -148,7 +152,7 @@ if(libidn_library)
   set_tests_properties(router_sim PROPERTIES LABELS simulation)
   # The same with the bugs of src/router/sim/injected_bugs.hpp, for `make planted`.
   add_library(router_injected STATIC EXCLUDE_FROM_ALL ${router_sources})
-  target_link_libraries(router_injected PUBLIC pg_ha_routing pg_ha_net ${libidn_library} ${program_options_library})
+  target_link_libraries(router_injected PUBLIC pg_ha_routing pg_ha_net pg_ha_web ${libidn_library} ${program_options_library})
   target_include_directories(router_injected PUBLIC ${CMAKE_BINARY_DIR}/include/router)
   target_compile_definitions(router_injected PUBLIC PG_HA_INJECTS_BUGS)
   target_compile_options(router_injected PUBLIC -O1 -Wno-subobject-linkage)
