@@ -18,9 +18,9 @@ REGRESS     = $(patsubst sql/%.sql,%,$(wildcard sql/*.sql))
 TAP_TESTS   = 1
 override with_llvm = no
 
-ARCHIVES    = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_driver.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_core.a $(BUILD)/libpg_ha_os.a
+ARCHIVES    = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_web.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_driver.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_core.a $(BUILD)/libpg_ha_os.a
 
-PG_CPPFLAGS = -Isrc/server -I$(BUILD)/include/http -I$(BUILD)/include/routing -I$(BUILD)/include/net -I$(BUILD)/include/driver -I$(BUILD)/include/member -I$(BUILD)/include/core -I$(BUILD)/include/os
+PG_CPPFLAGS = -Isrc/server -I$(BUILD)/include/http -I$(BUILD)/include/web -I$(BUILD)/include/routing -I$(BUILD)/include/net -I$(BUILD)/include/driver -I$(BUILD)/include/member -I$(BUILD)/include/core -I$(BUILD)/include/os
 # For libpq-fe.h.  Its directory may have the pg_config.h of another major version, so it comes last.
 PG_CPPFLAGS += -idirafter $(includedir)
 # A PostgreSQL without translations makes macros of the names in libintl.h, which libstdc++ includes: it has to come first.

@@ -2,7 +2,7 @@
 .PHONY: archives programs module unit sim planted format lint models help
 
 archives: $(BUILD)/build.ninja
-	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_http
+	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_web pg_ha_http
 
 # After the archives, because two runs of Ninja must not share a directory.
 programs: archives
@@ -68,7 +68,7 @@ planted: $(BUILD)/build.ninja ## plants each known bug and shows how soon the si
 PLANTED_FILES := $(shell grep -l planted $(SERVER))
 PLANTED_OBJS = $(foreach unit,$(ROOMS) $(ALONE),$(if $(filter src/server/$(unit)/% src/server/$(unit).cpp,$(PLANTED_FILES)),$(BUILD)/planted/$(unit).o))
 PLANTED_ALL = $(PLANTED_OBJS) $(filter-out $(PLANTED_OBJS:$(BUILD)/planted/%=$(BUILD)/server/%),$(OBJS))
-PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_planted.a $(BUILD)/libpg_ha_os.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
+PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_web.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_planted.a $(BUILD)/libpg_ha_os.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
 # -Og compiles faster, but GCC then warns of a variable in PG_TRY() that no longjmp changes.
 PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 -Wno-clobbered
 

@@ -7,6 +7,7 @@
 #include "health.hpp"
 #include "metrics.hpp"
 #include "page.hpp"
+#include "web/prometheus.hpp"
 
 #include <charconv>
 
@@ -19,7 +20,6 @@ constexpr std::string_view text_type = "text/plain; charset=utf-8";
 constexpr std::string_view html_type = "text/html; charset=utf-8";
 constexpr std::string_view style_type = "text/css; charset=utf-8";
 constexpr std::string_view script_type = "text/javascript; charset=utf-8";
-constexpr std::string_view metrics_type = "text/plain; version=0.0.4; charset=utf-8";
 
 struct Document {
     std::string_view path, type;
@@ -33,7 +33,7 @@ constexpr Document documents[] = {
     {"/patroni", json_type, [](HttpSource &source) { return status_document(source.look()); }},
     {"/cluster", json_type, [](HttpSource &source) { return cluster_document(source.look()); }, true},
     {"/config", json_type, [](HttpSource &source) { return configuration_document(source.look()); }, true},
-    {"/metrics", metrics_type, [](HttpSource &source) { return metrics_text(source.look()); }},
+    {"/metrics", prometheus_type, [](HttpSource &source) { return metrics_text(source.look()); }},
     {"/pg_ha", json_type, [](HttpSource &source) { return overview_document(source.look(), source.events(events_of_page)); }},
     {"/history", json_type, [](HttpSource &source) { return history_document(source.history()); }, true},
 };
@@ -128,7 +128,7 @@ bool can_wait(std::string_view target) {
 
 HttpReply answer(HttpMethod method, std::string_view target, HttpSource &source) {
     if (method == HttpMethod::other)
-        return refusal(405, "Only GET, HEAD and OPTIONS are allowed: the HTTP interface is read-only.\n");
+        return {.status = 405, .type = text_type, .body = "Only GET, HEAD and OPTIONS are allowed: the HTTP interface is read-only.\n", .allowed = "GET, HEAD, OPTIONS"};
     const std::optional<HttpRequest> request = parse_target(target);
     if (!request)
         return refusal(400, "The address of the request is malformed.\n");

@@ -24,23 +24,6 @@ public:
     Feed event_feed{events_max}, sample_feed{samples_max};
 };
 
-enum class HttpMethod { get,
-                        head,
-                        options,
-                        other };
-
-struct HttpReply {
-    unsigned status = 200; // 0: the connection ends without an answer
-    std::string_view type; // of the body
-    std::string body;
-
-    // Large bodies are not copied for each client. The whole body is `body`, `shared.text` and `end`.
-    SharedText shared{};
-    std::string_view end{};
-
-    std::string whole_body() const { return body + std::string(shared.text) + std::string(end); }
-};
-
 // True if the request is for a document or for the page. These wait while there are health checks to answer.
 bool can_wait(std::string_view target);
 

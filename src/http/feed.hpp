@@ -4,6 +4,8 @@
 // serialized once, and all readers share one copy of the text, whichever item they start from.
 #pragma once
 
+#include "web/response.hpp"
+
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -11,12 +13,6 @@
 #include <string_view>
 
 namespace pg_ha {
-
-// Text that stays valid as long as this object. Static text has no owner.
-struct SharedText {
-    std::shared_ptr<const std::string> owner;
-    std::string_view text;
-};
 
 class Feed {
 public:

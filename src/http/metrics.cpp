@@ -9,6 +9,7 @@
 #include "health.hpp"
 #include "json.hpp"
 #include "resources.hpp"
+#include "web/prometheus.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -20,47 +21,11 @@ namespace {
 
 constexpr double unknown = NAN;
 
-// Prometheus rejects the whole page for one byte that is not UTF-8.  Such bytes are replaced, as in JSON.
-std::string valid_utf8(const std::string &value) {
-    const bool ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
-    return ascii ? value : Json::parse(json_text(value)).get<std::string>();
-}
-
-std::string escaped(const std::string &value) {
-    std::string out;
-    for (const char c : valid_utf8(value)) {
-        if (c == '\\' || c == '"')
-            out += '\\';
-        out += c == '\n' ? ' ' : c;
-    }
-    return out;
-}
-
+// A byte that is not UTF-8 is replaced, as in JSON.
 std::string label(const char *name, const std::string &value) {
-    return std::string(",") + name + "=\"" + escaped(value) + "\"";
+    const bool ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
+    return prometheus_label(name, ascii ? value : Json::parse(json_text(value)).get<std::string>());
 }
-
-class Text {
-public:
-    explicit Text(const HttpView &view)
-        : own_("scope=\"" + escaped(scope_of(view)) + "\",name=\"" + escaped(view.node_name) + "\"") {}
-
-    void begin(const char *name, const char *type, const char *help) {
-        name_ = name;
-        text_ += std::string("# HELP ") + name + " " + help + "\n# TYPE " + name + " " + type + "\n";
-    }
-    void add(double value, const std::string &more = "") {
-        if (std::isnan(value))
-            return;
-        char number[32];
-        const auto [end, error] = std::to_chars(number, number + sizeof(number), value);
-        text_ += name_ + "{" + own_ + more + "} " + std::string(number, error == std::errc() ? end : number) + "\n";
-    }
-    std::string take() { return std::move(text_); }
-
-private:
-    std::string own_, name_, text_;
-};
 
 // ---- one value for each server ---------------------------------------------------------------------
 
@@ -255,7 +220,7 @@ constexpr SlotMetric slot_metrics[] = {
      [](const HttpKeptWal &k) { return static_cast<double>(k.limit_bytes); }},
 };
 
-void add_slots(Text &text, const HttpView &view, const char *name, const char *help, bool HttpKeptWal::*is_wanted) {
+void add_slots(PrometheusText &text, const HttpView &view, const char *name, const char *help, bool HttpKeptWal::*is_wanted) {
     text.begin(name, "gauge", help);
     for (const HttpKeptWal &kept : view.kept_wal)
         if (kept.*is_wanted)
@@ -263,7 +228,7 @@ void add_slots(Text &text, const HttpView &view, const char *name, const char *h
 }
 
 template <class Metrics, class Things, class Labels>
-void add_family(Text &text, const Metrics &family, const Things &things, Labels labels) {
+void add_family(PrometheusText &text, const Metrics &family, const Things &things, Labels labels) {
     for (const auto &metric : family) {
         text.begin(metric.name, "gauge", metric.help);
         for (const auto &thing : things)
@@ -275,7 +240,7 @@ std::string member_labels(const HttpMember &member) {
     return label("member", member.name) + (member.zone.empty() ? "" : label("zone", member.zone));
 }
 
-void add_defects(Text &text, const HttpView &view) {
+void add_defects(PrometheusText &text, const HttpView &view) {
     text.begin("pg_ha_member_defect", "gauge", "1 for each defect of the member. Reachable members only.");
     for (const HttpMember &member : view.members)
         if (member.verdict)
@@ -283,9 +248,9 @@ void add_defects(Text &text, const HttpView &view) {
                 text.add(1, member_labels(member) + label("reason", reason));
 }
 
-void add_resources(Text &text, const std::vector<HttpMember> &members) {
+void add_resources(PrometheusText &text, const std::vector<HttpMember> &members) {
     for (std::size_t i = 0; i < resource_count; ++i) {
-        text.begin((std::string("pg_ha_member_") + resource_table[i].name).c_str(), "gauge", resource_table[i].help);
+        text.begin(std::string("pg_ha_member_") + resource_table[i].name, "gauge", resource_table[i].help);
         for (const HttpMember &member : members)
             if (is_current(member.resources))
                 text.add(member.resources.at(i), member_labels(member));
@@ -297,7 +262,7 @@ void add_resources(Text &text, const std::vector<HttpMember> &members) {
                 text.add(*shortage.starved, member_labels(member) + label("resource", shortage.resource));
 }
 
-void add_routed_sessions(Text &text, const HttpRoutedSessions &routed) {
+void add_routed_sessions(PrometheusText &text, const HttpRoutedSessions &routed) {
     text.begin("pg_ha_routed_sessions", "gauge", "Sessions on this server that came through pg_ha_router.");
     text.add(routed.write_port, label("port", "write"));
     text.add(routed.read_port, label("port", "read"));
@@ -309,9 +274,9 @@ void add_routed_sessions(Text &text, const HttpRoutedSessions &routed) {
         text.add(count, label("reason", reason));
 }
 
-void add_backup_times(Text &text, const std::string &prefix, const HttpBackups &backups) {
+void add_backup_times(PrometheusText &text, const std::string &prefix, const HttpBackups &backups) {
     const auto gauge = [&](const char *name, const char *help, double value) {
-        text.begin((prefix + name).c_str(), "gauge", help);
+        text.begin(prefix + name, "gauge", help);
         text.add(value);
     };
     gauge("restore_seconds", "Time that the last successful restore test took to restore and replay.", backups.restore_seconds);
@@ -320,7 +285,7 @@ void add_backup_times(Text &text, const std::string &prefix, const HttpBackups &
     gauge("last_failure_timestamp_seconds", "When a backup or a restore test last failed.", backups.last_failure_time);
 }
 
-void add_backups(Text &text, const HttpView &view) {
+void add_backups(PrometheusText &text, const HttpView &view) {
     text.begin("pg_ha_backup_configured", "gauge", "1 if pg_hactl backup setup has run.");
     text.add(view.backups.has_value());
     text.begin("pg_ha_backup_problem", "gauge", "1 if this check of ha_health reports a problem.");
@@ -340,7 +305,7 @@ void add_backups(Text &text, const HttpView &view) {
 std::string metrics_text(const HttpView &view) {
     if (view.cluster_id.empty())
         return "";
-    Text text(view);
+    PrometheusText text(label("scope", scope_of(view)) + label("name", view.node_name));
     for (const Metric &metric : metrics) {
         text.begin(metric.name, metric.type, metric.help);
         text.add(metric.value(view));
@@ -366,7 +331,7 @@ std::string metrics_text(const HttpView &view) {
     add_routed_sessions(text, view.routed);
     add_backups(text, view);
     for (const HttpCheck &check : view.checks) {
-        text.begin(("pg_ha_" + check.name).c_str(), "gauge", "Value of the check with this name in ha_health.");
+        text.begin("pg_ha_" + check.name, "gauge", "Value of the check with this name in ha_health.");
         text.add(check.value);
     }
     return text.take();

@@ -21,7 +21,6 @@
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/read.hpp>
-#include <boost/beast/http/status.hpp>
 
 #include <array>
 #include <list>
@@ -39,7 +38,6 @@ using boost::system::error_code;
 namespace {
 
 constexpr std::size_t connections_max = 256;
-constexpr std::uint32_t head_bytes_max = 8192;
 constexpr auto time_max = std::chrono::seconds(5); // for the whole of a connection
 constexpr auto look_interval = std::chrono::seconds(1);
 constexpr auto accept_again = std::chrono::milliseconds(100);
@@ -57,48 +55,14 @@ public:
     asio::ip::address from;
 };
 
-HttpMethod method_of(http::verb verb) {
-    switch (verb) {
-    case http::verb::get:
-        return HttpMethod::get;
-    case http::verb::head:
-        return HttpMethod::head;
-    case http::verb::options:
-        return HttpMethod::options;
-    default:
-        return HttpMethod::other;
-    }
-}
-
 // ---- one question and its answer ---------------------------------------------------------------------
 
-using Parser = http::request_parser<http::empty_body>;
-
-std::string_view target_of(const Parser &parser) {
-    const auto target = parser.get().target();
-    return {target.data(), target.size()};
-}
-
-HttpReply reply_to(const Parser &parser, HttpSource &source) {
+HttpReply reply_to(const RequestLine &request, HttpSource &source) {
     try {
-        return answer(method_of(parser.get().method()), target_of(parser), source);
+        return answer(request.method, request.target, source);
     } catch (const std::exception &) { // whatever it is, others are still to be answered
         return {500, "text/plain", "The request could not be answered.\n"};
     }
-}
-
-std::string response_head(const HttpReply &reply) {
-    if (reply.status == 0)
-        return "";
-    const auto reason = http::obsolete_reason(http::int_to_status(reply.status));
-    std::string text = "HTTP/1.1 " + std::to_string(reply.status) + ' ';
-    text.append(reason.data(), reason.size()).append("\r\nConnection: close\r\nCache-Control: no-store\r\n");
-    const std::size_t length = reply.body.size() + reply.shared.text.size() + reply.end.size();
-    if (length != 0)
-        text.append("Content-Type: ").append(reply.type).append("\r\n");
-    if (reply.status == 405)
-        text += "Allow: GET, HEAD, OPTIONS\r\n";
-    return text + "Content-Length: " + std::to_string(length) + "\r\n\r\n";
 }
 
 // False: it takes longer, and nothing has been read yet.
@@ -170,7 +134,7 @@ template <class Stream> class Session final : public Connection, public std::ena
 public:
     template <class... More>
     Session(Port &port, tcp::socket socket, More &...more) : port_(port), stream_(std::move(socket), more...) {
-        parser_.header_limit(head_bytes_max);
+        parser_.header_limit(http_head_bytes_max);
         error_code gone;
         from = this->socket().remote_endpoint(gone).address();
     }
@@ -182,7 +146,7 @@ public:
             read();
     }
 
-    void respond() override { reply(reply_to(parser_, port_.source())); }
+    void respond() override { reply(reply_to(request(), port_.source())); }
 
     void close() override {
         error_code ignored;
@@ -198,6 +162,8 @@ private:
         else
             return stream_;
     }
+
+    RequestLine request() const { return {method_named(std::string(parser_.get().method_string())), std::string(parser_.get().target())}; }
 
     // The next thing to do, unless the connection broke.
     template <class Next> auto step(Next next) {
@@ -220,7 +186,7 @@ private:
     void on_read(const error_code &error) {
         if (!socket().is_open()) // the port has closed and forgotten it
             return;
-        if (!error && can_wait(target_of(parser_)))
+        if (!error && can_wait(request().target))
             port_.postpone(this);
         else if (!error)
             respond();
@@ -228,7 +194,7 @@ private:
             refuse({431, "text/plain", "The request is too long.\n"}, "its request is too long");
         else if (error != http::error::end_of_stream &&
                  error.category() == http::make_error_code(http::error::bad_line_ending).category())
-            refuse({400, "text/plain", "This is not an HTTP request.\n"}, "it sent no HTTP request");
+            refuse(reply_to_nonsense(), "it sent no HTTP request");
         else
             port_.ended(this);
     }
@@ -263,8 +229,8 @@ private:
 
     Port &port_;
     Stream stream_;
-    boost::beast::flat_buffer buffer_{2 * head_bytes_max};
-    Parser parser_;
+    boost::beast::flat_buffer buffer_{2 * http_head_bytes_max};
+    http::request_parser<http::empty_body> parser_;
     HttpReply reply_;
     std::string response_;
     std::array<char, 1024> rest_;
@@ -355,13 +321,10 @@ void Port::watch_time() {
 } // namespace
 
 std::optional<std::string> response_to(std::string_view request, HttpSource &source, bool urgent_only) {
-    Parser parser;
-    parser.header_limit(head_bytes_max);
-    error_code error;
-    const std::size_t used = parser.put(asio::buffer(request.data(), request.size()), error);
-    if (error || !parser.is_done() || used != request.size() || (urgent_only && can_wait(target_of(parser))))
+    const std::optional<RequestLine> line = parse_request(request);
+    if (!line || (urgent_only && can_wait(line->target)))
         return std::nullopt;
-    const HttpReply reply = reply_to(parser, source);
+    const HttpReply reply = reply_to(*line, source);
     return response_head(reply) + reply.whole_body();
 }
 

@@ -4,6 +4,7 @@
 #include "cli/host/reach.hpp"
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
+#include "web/response.hpp"
 
 #include <cerrno>
 #include <cstring>
@@ -68,9 +69,9 @@ bool greeted(int client) {
 void answer_check(int client) {
     char bytes[4096];
     const ssize_t size = ::recv(client, bytes, sizeof bytes, 0); // a check is short, and comes at once
-    const bool of_life = std::string_view(bytes, size > 0 ? static_cast<std::size_t>(size) : 0).find(" /liveness") != std::string_view::npos;
-    const std::string status = of_life ? "200 OK" : "503 Service Unavailable";
-    const std::string message = "HTTP/1.1 " + status + "\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    const std::string message = respond_to_first_line({bytes, size > 0 ? static_cast<std::size_t>(size) : 0}, [](const RequestLine &request) {
+        return HttpReply{request.target.starts_with("/liveness") ? 200U : 503U, {}, {}};
+    });
     (void)::send(client, message.data(), message.size(), MSG_NOSIGNAL);
 }
 

@@ -5,26 +5,21 @@
 #include "net/certificate.hpp"
 #include "router/client/pooling.hpp"
 #include "router/protocol/text.hpp"
+#include "web/prometheus.hpp"
+#include "web/response.hpp"
 
 namespace pg_ha::router {
 
 namespace {
 
-std::string label(std::string_view name, std::string_view value) {
-    std::string text = std::string(name) + "=\"";
-    for (const char c : valid_utf8(value))
-        text += c == '\n' ? "\\n" : c == '"' || c == '\\' ? std::string{'\\', c} : std::string{c};
-    return text + '"';
-}
+std::string label(std::string_view name, std::string_view value) { return prometheus_label(name, valid_utf8(value)); }
 
 // `samples` are by their labels.
 template <class Samples = Counters::ByLabel>
-void put_metric(std::string &out, const std::string &name, std::string_view help, const Samples &samples) {
-    const std::string full_name = "pg_ha_router_" + name;
-    out.append("# HELP ").append(full_name).append(" ").append(help).append("\n# TYPE ").append(full_name);
-    out += name.ends_with("_total") ? " counter\n" : " gauge\n";
+void put_metric(PrometheusText &out, const std::string &name, std::string_view help, const Samples &samples) {
+    out.begin("pg_ha_router_" + name, name.ends_with("_total") ? "counter" : "gauge", help);
     for (const auto &[labels, value] : samples)
-        out.append(full_name).append(labels.empty() ? " " : "{" + labels + "} ").append(std::to_string(value)) += '\n';
+        out.add(static_cast<double>(value), labels);
 }
 
 Counters::ByLabel labelled(std::string_view name, const Counters::ByLabel &values) {
@@ -40,10 +35,10 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
     for (const ServerPointer &server : topology.servers()) {
         const std::string member = label("member", server->name.empty() ? address_text(server->address) : server->name);
         up[member] |= server->contact == Contact::answers && server->cluster == topology.cluster() ? 1 : 0;
-        sessions[member + "," + label("port", "write")] += server->write_sessions;
-        sessions[member + "," + label("port", "read")] += server->read_sessions;
+        sessions[member + label("port", "write")] += server->write_sessions;
+        sessions[member + label("port", "read")] += server->read_sessions;
     }
-    std::string out;
+    PrometheusText out;
     put_metric(out, "primary_known", "1 if a member takes writes.", {{"", topology.primary() ? 1 : 0}});
     put_metric(out, "clients", "Open client connections.",
                labelled("port", {{"write", clients.write}, {"read", clients.read}, {"split", clients.split}}));
@@ -71,12 +66,10 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
     put_metric(out, "refused_total", "Clients that the router refused.", labelled("reason", counters.refused));
     put_metric(out, "refused_logins_total", "Logins that the router or a server refused.",
                labelled("sqlstate", counters.refused_logins));
-    return out;
+    return out.take();
 }
 
-std::string labels_of(const PoolName &name) {
-    return label("database", name.database) + "," + label("role", name.role);
-}
+std::string labels_of(const PoolName &name) { return label("database", name.database) + label("role", name.role); }
 
 } // namespace
 
@@ -101,52 +94,45 @@ std::string pool_metrics(const Pooling &pooling) {
             longest[labels] = std::max(longest[labels], static_cast<double>(figures.longest_wait_us) / 1e6);
             for (const auto &[state, count] :
                  {std::pair("active", figures.active), {"idle", figures.idle}, {"kept", figures.kept}})
-                backends[labels + "," + label("member", server->name) + "," + label("state", state)] += count;
+                backends[labels + label("member", server->name) + label("state", state)] += count;
         }
     }
     Counters::ByLabel kept;
     pooling.for_each_backend([&kept](const Server &, const PoolName &name, const PooledBackend &backend) {
         if (backend.reason_to_keep != nullptr)
-            kept[labels_of(name) + "," + label("reason", backend.reason_to_keep)]++;
+            kept[labels_of(name) + label("reason", backend.reason_to_keep)]++;
     });
-    std::string out;
+    PrometheusText out;
     put_metric(out, "pool_backends", "Backends of the pool.", backends);
     put_metric(out, "pool_kept_backends", "Backends that a client keeps between transactions.", kept);
     put_metric(out, "pool_waiting_clients", "Clients in the pool's queue.", waiting);
     put_metric(out, "pool_longest_wait_seconds", "How long the first of them has waited.", longest);
     put_metric(out, "pool_wait_seconds_total", "The time that clients have spent in the queue.", waited);
     put_metric(out, "pool_transactions_total", "Transactions of the pool's clients.", transactions);
-    return out;
+    return out.take();
 }
 
 std::string certificate_metrics(const TlsContext &for_clients) {
     std::map<std::string, std::int64_t> left;
     if (for_clients)
         left[""] = times_of(SSL_CTX_get0_certificate(for_clients.get())).end - std::time(nullptr);
-    std::string out;
+    PrometheusText out;
     put_metric(out, "certificate_seconds_left", "Time until the certificate that clients get expires.", left);
-    return out;
+    return out.take();
 }
 
-std::string http_response(std::string_view request_line, const Topology &topology, const Counters &counters,
+std::string http_response(std::string_view request, const Topology &topology, const Counters &counters,
                           const ClientCounts &clients, std::string_view more_metrics) {
-    const std::string_view method = request_line.substr(0, request_line.find(' '));
-    std::string_view path = request_line.substr(std::min(method.size() + 1, request_line.size()));
-    path = path.substr(0, path.find_first_of(" ?"));
-    std::string status = "200 OK";
-    std::string body;
-    if (method != "GET" && method != "HEAD") {
-        status = "405 Method Not Allowed";
-    } else if (path == "/metrics") {
-        body = metrics_text(topology, counters, clients).append(more_metrics);
-    } else if (path != "/health") {
-        status = "404 Not Found";
-        body = "Try /metrics or /health.\n";
-    } else if (!topology.primary()) {
-        status = "503 Service Unavailable";
-    }
-    return "HTTP/1.1 " + status + "\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\nContent-Length: " +
-           std::to_string(body.size()) + "\r\nConnection: close\r\n\r\n" + (method == "HEAD" ? "" : body);
+    return respond_to_first_line(request, [&](const RequestLine &line) -> HttpReply {
+        if (line.method != HttpMethod::get && line.method != HttpMethod::head)
+            return {.status = 405, .type = {}, .body = {}, .allowed = "GET, HEAD"};
+        const std::string path = line.target.substr(0, line.target.find('?'));
+        if (path == "/metrics")
+            return {200, prometheus_type, metrics_text(topology, counters, clients).append(more_metrics)};
+        if (path == "/health")
+            return {topology.primary() ? 200U : 503U, {}, {}};
+        return {404, prometheus_type, "Try /metrics or /health.\n"};
+    });
 }
 
 } // namespace pg_ha::router

@@ -21,7 +21,7 @@ struct ClientCounts {
 std::string pool_metrics(const Pooling &pooling);
 std::string certificate_metrics(const TlsContext &for_clients);
 
-std::string http_response(std::string_view request_line, const Topology &topology, const Counters &counters,
+std::string http_response(std::string_view request, const Topology &topology, const Counters &counters,
                           const ClientCounts &clients, std::string_view more_metrics = {});
 
 } // namespace pg_ha::router
