@@ -280,9 +280,8 @@ private:
             std::string &request = client->request.append(bytes);
             if (request.find("\r\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos)
                 return request.size() > http_request_bytes_max ? end() : void();
-            std::string response =
-                http_response(request.substr(0, request.find_first_of("\r\n")), cluster_.topology(), counters_,
-                              clients_.counts(), pool_metrics(pooling_) + certificate_metrics(context_.tls));
+            std::string response = http_response(request, cluster_.topology(), counters_, clients_.counts(),
+                                                 pool_metrics(pooling_) + certificate_metrics(context_.tls));
             client->stream->set_reading(false);
             client->stream->send(response);
             if (client->stream->drain())
