@@ -75,12 +75,12 @@ const char *state_text(ServerState state) {
     return "unknown";
 }
 
-Json xlog_json(const HttpView &view, const HttpMember &self) {
+Json xlog_json(const HttpView &view, const MemberRow &self) {
     if (!view.in_recovery)
-        return {{"location", self.received}};
+        return {{"location", self.received()}};
     return {
-        {"received_location", self.received},
-        {"replayed_location", self.replayed},
+        {"received_location", self.received()},
+        {"replayed_location", self.replayed_lsn},
         {"replayed_timestamp", view.replayed_at > 0 ? Json(time_text(view.replayed_at, "%Y-%m-%d %H:%M:%S")) : Json()},
         {"paused", view.replay_paused}};
 }
@@ -93,11 +93,11 @@ const char *sync_state(SyncKind kind) {
 // Who streams from here: of a primary all that stream.
 Json replication_json(const HttpView &view) {
     Json rows = Json::array();
-    for (const HttpMember &member : view.members) {
+    for (const MemberRow &member : view.members) {
         const SyncKind kind = sync_kind(view, member);
-        if (member.streaming && !member.self && member.liveness != "unreachable")
+        if (member.streaming && !member.self && !member.has_liveness("unreachable"))
             rows.push_back({{"application_name", member.name},
-                            {"client_addr", member.host},
+                            {"client_addr", member.postgres_host},
                             {"state", "streaming"},
                             {"sync_state", sync_state(kind)},
                             {"sync_priority", kind == SyncKind::none ? 0 : 1}});
@@ -111,15 +111,14 @@ void add_sync(Json &json, SyncKind kind) {
 }
 
 // Null if the member has none, or if the node worker has stopped reporting.
-Json verdict_json(const HttpView &view, const HttpMember *member) {
-    if (!view.known || member == nullptr || !member->verdict)
+Json verdict_json(const HttpView &view, const MemberRow *member) {
+    if (!view.known || member == nullptr || !member->has_verdict)
         return nullptr;
-    const HttpVerdict &verdict = *member->verdict;
-    return {{"can_serve", verdict.can_serve},
-            {"can_be_promoted", verdict.can_be_promoted},
-            {"reasons", verdict.reasons},
-            {"detail", verdict.detail},
-            {"promotion_ms", verdict.promotion_ms}};
+    return {{"can_serve", member->can_serve},
+            {"can_be_promoted", member->can_be_promoted},
+            {"reasons", defects_of(*member)},
+            {"detail", member->defect_detail},
+            {"promotion_ms", member->promotion_ms}};
 }
 
 Json own_json(const HttpView &view) {
@@ -133,20 +132,20 @@ Json own_json(const HttpView &view) {
             {"failover_possible", view.failover_possible && view.known},
             {"failover_reason", view.failover_reason},
             {"expected_failover_ms", view.known ? view.failover_ms : -1},
-            {"verdict", verdict_json(view, view.first(&HttpMember::self))},
+            {"verdict", verdict_json(view, view.first(&MemberRow::self))},
             {"reason", view.reason}};
 }
 
-const char *role_text(const HttpView &view, const HttpMember &member) {
-    if (member.primary)
+const char *role_text(const HttpView &view, const MemberRow &member) {
+    if (member.is_primary)
         return "leader";
     const SyncKind kind = sync_kind(view, member);
     return kind == SyncKind::none ? "replica" : kind == SyncKind::every ? "sync_standby"
                                                                         : "quorum_standby";
 }
 
-const char *member_state(const HttpMember &member) {
-    if (member.liveness == "unreachable")
+const char *member_state(const MemberRow &member) {
+    if (member.has_liveness("unreachable"))
         return "stopped";
     return member.streaming ? "streaming" : "running";
 }
@@ -160,24 +159,24 @@ void add_lag(Json &json, const char *name, std::uint64_t position, std::uint64_t
         json[lag] = of_primary > position ? of_primary - position : 0;
 }
 
-Json member_json(const HttpView &view, const HttpMember &member) {
+Json member_json(const HttpView &view, const MemberRow &member) {
     Json json = {{"name", member.name}, {"role", role_text(view, member)}, {"state", member_state(member)}};
     if (member.http_port != 0)
-        json["api_url"] = (view.https ? "https://" : "http://") + host_and_port(member.host, std::to_string(member.http_port)) + "/patroni";
-    json["host"] = member.host;
-    json["port"] = member.port;
+        json["api_url"] = (view.https ? "https://" : "http://") + host_and_port(member.postgres_host, std::to_string(member.http_port)) + "/patroni";
+    json["host"] = member.postgres_host;
+    json["port"] = member.postgres_port;
     json["timeline"] = member.timeline;
     if (member.self && !view.tags.empty())
         json["tags"] = tags_json(view.tags);
     if (member.self && view.pending_restart)
         json["pending_restart"] = true;
-    if (member.primary)
+    if (member.is_primary)
         return json;
-    const HttpMember *primary = view.first(&HttpMember::primary);
-    const std::uint64_t end = primary == nullptr ? 0 : primary->received;
-    add_lag(json, "receive_", member.received, end);
-    add_lag(json, "replay_", member.replayed, end);
-    add_lag(json, "", member.received, end);
+    const MemberRow *primary = view.first(&MemberRow::is_primary);
+    const std::uint64_t end = primary == nullptr ? 0 : primary->received();
+    add_lag(json, "receive_", member.received(), end);
+    add_lag(json, "replay_", member.replayed_lsn, end);
+    add_lag(json, "", member.received(), end);
     return json;
 }
 
@@ -188,28 +187,28 @@ Json events_json(const std::vector<ServerEvent> &events) {
     return json;
 }
 
-Json overview_member(const HttpView &view, const HttpMember &m) {
+Json overview_member(const HttpView &view, const MemberRow &m) {
     Json json = {{"name", m.name},
                  {"role", m.role},
                  {"liveness", m.liveness},
-                 {"primary", m.primary},
+                 {"primary", m.is_primary},
                  {"self", m.self},
-                 {"witness", m.witness},
+                 {"witness", m.is_witness()},
                  {"voter", m.voter},
                  {"priority", m.priority},
                  {"in_sync_set", m.in_sync_set},
                  {"fenced", m.fenced},
                  {"streaming", m.streaming},
                  {"timeline", m.timeline},
-                 {"lsn", to_string(static_cast<Lsn>(m.received))},
-                 {"replayed_lsn", to_string(static_cast<Lsn>(m.replayed))},
+                 {"lsn", to_string(static_cast<Lsn>(m.received()))},
+                 {"replayed_lsn", to_string(static_cast<Lsn>(m.replayed_lsn))},
                  {"lag_bytes", m.lag_bytes},
-                 {"replay_lag_bytes", m.replay_lag_bytes},
+                 {"replay_lag_bytes", m.current_replay_lag()},
                  {"lag_ms", m.lag_ms},
                  {"verdict", verdict_json(view, &m)},
                  {"last_heard_ms", m.last_heard_ms},
-                 {"host", m.host},
-                 {"port", m.port},
+                 {"host", m.postgres_host},
+                 {"port", m.postgres_port},
                  {"http_port", m.http_port},
                  {"reason", m.reason}};
     json["resources"] = resources_json(m.resources);
@@ -249,7 +248,7 @@ std::string status_document(const HttpView &view) {
                  {"postmaster_start_time", time_text(view.started, "%Y-%m-%d %H:%M:%S")},
                  {"role", view.in_recovery ? "replica" : "primary"},
                  {"server_version", view.server_version}};
-    if (const HttpMember *self = view.first(&HttpMember::self)) {
+    if (const MemberRow *self = view.first(&MemberRow::self)) {
         json["xlog"] = xlog_json(view, *self);
         add_sync(json, sync_kind(view, *self));
         json["timeline"] = self->timeline;
@@ -275,8 +274,8 @@ std::string status_document(const HttpView &view) {
 
 std::string cluster_document(const HttpView &view) {
     Json members = Json::array();
-    for (const HttpMember &member : view.members)
-        if (!member.witness)
+    for (const MemberRow &member : view.members)
+        if (!member.is_witness())
             members.push_back(member_json(view, member));
     Json json = {{"members", std::move(members)}};
     if (view.paused)
@@ -313,7 +312,7 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
         json["confirmed_commit_seconds"] = view.confirmed_commit_seconds;
     }
     json["members"] = Json::array();
-    for (const HttpMember &member : view.members)
+    for (const MemberRow &member : view.members)
         json["members"].push_back(overview_member(view, member));
     json["routed_sessions"] = {{"write_port", view.routed.write_port},
                                {"read_port", view.routed.read_port},

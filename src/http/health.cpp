@@ -7,6 +7,8 @@
 #include "core/fitness.hpp"
 #include "core/tags.hpp"
 
+#include <boost/algorithm/string/split.hpp>
+
 #include <algorithm>
 
 namespace pg_ha {
@@ -21,24 +23,24 @@ std::string parameter(const Query &query, const char *name) {
 }
 
 // This server's last verdict counts even if the node worker has stopped reporting since.  Null: it has none.
-const HttpVerdict *own_verdict(const HttpView &view) {
-    const HttpMember *self = view.first(&HttpMember::self);
-    return self != nullptr && self->verdict ? &*self->verdict : nullptr;
+const MemberRow *own_verdict(const HttpView &view) {
+    const MemberRow *self = view.first(&MemberRow::self);
+    return self != nullptr && self->has_verdict ? self : nullptr;
 }
 
-bool serves_clients(const HttpMember &member) {
-    return member.verdict && member.verdict->can_serve && !member.fenced;
+bool serves_clients(const MemberRow &member) {
+    return member.has_verdict && member.can_serve && !member.fenced;
 }
 
 // A verdict must not take the last usable member out of a load balancer. A primary that has a better member resigns.
 bool can_serve(const HttpView &view) {
-    const HttpVerdict *verdict = own_verdict(view);
+    const MemberRow *verdict = own_verdict(view);
     if (view.leads || verdict == nullptr || verdict->can_serve)
         return true;
-    for (const std::string &code : verdict->reasons)
+    for (const std::string &code : defects_of(*verdict))
         if (const std::optional<Defect> defect = defect_with_code(code); defect && is_down({.defects = bit_of(*defect)}))
             return false;
-    return std::ranges::none_of(view.members, [](const HttpMember &other) { return other.in_recovery && serves_clients(other); });
+    return std::ranges::none_of(view.members, [](const MemberRow &other) { return other.in_recovery && serves_clients(other); });
 }
 
 bool is_up(const HttpView &view) {
@@ -48,12 +50,12 @@ bool is_up(const HttpView &view) {
 // How much WAL of the primary this server has not replayed, or not received.  0 where there is no primary to compare
 // with.
 std::uint64_t behind(const HttpView &view, bool received) {
-    const HttpMember *self = view.first(&HttpMember::self);
-    const HttpMember *primary = view.first(&HttpMember::primary);
+    const MemberRow *self = view.first(&MemberRow::self);
+    const MemberRow *primary = view.first(&MemberRow::is_primary);
     if (self == nullptr || primary == nullptr)
         return 0;
-    const std::uint64_t here = received ? self->received : self->replayed;
-    return primary->received > here ? primary->received - here : 0;
+    const std::uint64_t here = received ? self->received() : self->replayed_lsn;
+    return primary->received() > here ? primary->received() - here : 0;
 }
 
 // Tags that the request asks for.
@@ -84,7 +86,7 @@ bool takes_reads(const Query &query, const HttpView &view) {
 }
 
 bool takes_reads_as(const Query &query, const HttpView &view, SyncKind kind) {
-    const HttpMember *self = view.first(&HttpMember::self);
+    const MemberRow *self = view.first(&MemberRow::self);
     return self != nullptr && sync_kind(view, *self) == kind && takes_reads(query, view);
 }
 
@@ -101,7 +103,7 @@ bool is_async(const Query &query, const HttpView &view) {
 template <bool (*standby)(const Query &, const HttpView &)> bool or_primary(const Query &query, const HttpView &view) {
     if (view.leads)
         return tags_match(query, view.tags);
-    const HttpVerdict *verdict = own_verdict(view);
+    const MemberRow *verdict = own_verdict(view);
     const bool has_better_member = verdict != nullptr && !verdict->can_serve && std::ranges::any_of(view.members, serves_clients);
     return !has_better_member && standby(query, view);
 }
@@ -116,8 +118,8 @@ bool is_running(const Query &query, const HttpView &view) {
 
 // A failed liveness probe restarts the server.  That ends a hang of the postmaster, but fixes no disk or firewall.
 bool lives(const Query &, const HttpView &view) {
-    const HttpVerdict *verdict = own_verdict(view);
-    const bool hangs = verdict != nullptr && std::ranges::count(verdict->reasons, "postmaster_hangs") > 0;
+    const MemberRow *verdict = own_verdict(view);
+    const bool hangs = verdict != nullptr && std::ranges::count(defects_of(*verdict), "postmaster_hangs") > 0;
     return view.paused || (view.lives && !hangs);
 }
 
@@ -125,7 +127,7 @@ bool lives(const Query &, const HttpView &view) {
 bool lacks_spare_vote(const Query &query, const HttpView &view) {
     if (view.members.size() <= parse_size(parameter(query, "spare_vote_above")).value_or(UINT64_MAX))
         return false;
-    const auto votes = std::ranges::count_if(view.members, [](const HttpMember &m) { return m.voter && (m.self || m.liveness == "alive"); });
+    const auto votes = std::ranges::count_if(view.members, [](const MemberRow &m) { return m.voter && (m.self || m.has_liveness("alive")); });
     return votes - 1 <= view.voters / 2;
 }
 
@@ -170,16 +172,23 @@ constexpr Question questions[] = {
 
 } // namespace
 
-SyncKind sync_kind(const HttpView &view, const HttpMember &member) {
-    if (!view.synchronous || !member.in_sync_set || member.primary)
+std::vector<std::string> defects_of(const MemberRow &member) {
+    std::vector<std::string> codes;
+    if (member.defects[0] != '\0')
+        boost::split(codes, std::string(member.defects), [](char c) { return c == ','; });
+    return codes;
+}
+
+SyncKind sync_kind(const HttpView &view, const MemberRow &member) {
+    if (!view.synchronous || !member.in_sync_set || member.is_primary)
         return SyncKind::none;
     const auto set =
-        std::count_if(view.members.begin(), view.members.end(), [](const HttpMember &m) { return m.in_sync_set; });
+        std::count_if(view.members.begin(), view.members.end(), [](const MemberRow &m) { return m.in_sync_set; });
     return view.write_quorum >= static_cast<std::uint32_t>(set) ? SyncKind::every : SyncKind::quorum;
 }
 
 std::string replication_state(const HttpView &view) {
-    const HttpMember *self = view.first(&HttpMember::self);
+    const MemberRow *self = view.first(&MemberRow::self);
     if (!view.in_recovery || self == nullptr)
         return "";
     return self->streaming ? "streaming" : view.has_archive ? "in archive recovery"

@@ -29,9 +29,9 @@ std::string label(const char *name, const std::string &value) {
 
 // ---- one value for each server ---------------------------------------------------------------------
 
-const HttpMember &self(const HttpView &view) {
-    static const HttpMember nobody;
-    const HttpMember *found = view.first(&HttpMember::self);
+const MemberRow &self(const HttpView &view) {
+    static const MemberRow nobody = {};
+    const MemberRow *found = view.first(&MemberRow::self);
     return found != nullptr ? *found : nobody;
 }
 
@@ -83,7 +83,7 @@ constexpr Metric metrics[] = {
     {"patroni_master", "gauge", "Former name of patroni_primary.",
      [](const HttpView &v) -> double { return v.leads; }},
     {"patroni_xlog_location", "gauge", "End of the WAL, 0 on a standby.",
-     [](const HttpView &v) { return v.in_recovery ? 0 : static_cast<double>(self(v).received); }},
+     [](const HttpView &v) { return v.in_recovery ? 0 : static_cast<double>(self(v).received()); }},
     {"patroni_standby_leader", "gauge", "Always 0: there are no standby clusters.",
      [](const HttpView &) -> double { return 0; }},
     {"patroni_replica", "gauge", "1 if this server is a standby.",
@@ -94,9 +94,9 @@ constexpr Metric metrics[] = {
      "1 if this standby is a quorum standby: some members of its sync set must confirm each commit.",
      [](const HttpView &v) -> double { return sync_kind(v, self(v)) == SyncKind::quorum; }},
     {"patroni_xlog_received_location", "gauge", "End of the WAL received, 0 on a primary.",
-     [](const HttpView &v) { return standby_value(v, static_cast<double>(self(v).received)); }},
+     [](const HttpView &v) { return standby_value(v, static_cast<double>(self(v).received())); }},
     {"patroni_xlog_replayed_location", "gauge", "End of the WAL replayed, 0 on a primary.",
-     [](const HttpView &v) { return standby_value(v, static_cast<double>(self(v).replayed)); }},
+     [](const HttpView &v) { return standby_value(v, static_cast<double>(self(v).replayed_lsn)); }},
     {"patroni_xlog_replayed_timestamp", "gauge",
      "When the newest transaction replayed was committed, in seconds since 1970; 0: there is none.",
      [](const HttpView &v) { return standby_value(v, v.replayed_at); }},
@@ -170,30 +170,30 @@ double seconds(std::int64_t ms) {
 
 struct MemberMetric {
     const char *name, *help;
-    double (*value)(const HttpMember &member);
+    double (*value)(const MemberRow &member);
 };
 
 constexpr MemberMetric member_metrics[] = {
     {"pg_ha_member_alive", "1 if this server considers the member alive.",
-     [](const HttpMember &m) -> double { return m.self ? unknown : m.liveness == "alive"; }},
+     [](const MemberRow &m) -> double { return m.self ? unknown : m.has_liveness("alive"); }},
     {"pg_ha_member_streaming", "1 if the standby streams from the primary. Reachable members only.",
-     [](const HttpMember &m) -> double { return m.witness || m.primary || m.liveness != "alive" ? unknown : m.streaming; }},
+     [](const MemberRow &m) -> double { return m.is_witness() || m.is_primary || !m.has_liveness("alive") ? unknown : m.streaming; }},
     {"pg_ha_member_fenced", "1 if an operator has fenced the member with ha_fence().",
-     [](const HttpMember &m) -> double { return m.fenced; }},
+     [](const MemberRow &m) -> double { return m.fenced; }},
     {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received.",
-     [](const HttpMember &m) { return m.witness || m.lag_bytes < 0 ? unknown : static_cast<double>(m.lag_bytes); }},
+     [](const MemberRow &m) { return m.is_witness() || m.lag_bytes < 0 ? unknown : static_cast<double>(m.lag_bytes); }},
     {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the member has not replayed. Reachable members only.",
-     [](const HttpMember &m) { return m.replay_lag_bytes < 0 ? unknown : static_cast<double>(m.replay_lag_bytes); }},
+     [](const MemberRow &m) { return m.current_replay_lag() < 0 ? unknown : static_cast<double>(m.current_replay_lag()); }},
     {"pg_ha_member_can_serve", "1 if clients can use the member. Reachable members only.",
-     [](const HttpMember &m) -> double { return m.verdict ? m.verdict->can_serve : unknown; }},
+     [](const MemberRow &m) -> double { return m.has_verdict ? m.can_serve : unknown; }},
     {"pg_ha_member_can_be_promoted", "1 if no defect prevents a promotion of the standby. Reachable members only.",
-     [](const HttpMember &m) -> double { return m.verdict && m.in_recovery ? m.verdict->can_be_promoted : unknown; }},
+     [](const MemberRow &m) -> double { return m.has_verdict && m.in_recovery ? m.can_be_promoted : unknown; }},
     {"pg_ha_member_promotion_seconds", "Expected time from an election of the standby until it accepts writes. Reachable members only.",
-     [](const HttpMember &m) { return m.verdict ? seconds(m.verdict->promotion_ms) : unknown; }},
+     [](const MemberRow &m) { return m.has_verdict ? seconds(m.promotion_ms) : unknown; }},
     {"pg_ha_member_lag_seconds", "Time since the member received the WAL that it replays next. Reachable members only.",
-     [](const HttpMember &m) { return m.witness ? unknown : seconds(m.lag_ms); }},
+     [](const MemberRow &m) { return m.is_witness() ? unknown : seconds(m.lag_ms); }},
     {"pg_ha_member_last_heard_seconds", "Time since the last message from the member.",
-     [](const HttpMember &m) { return seconds(m.last_heard_ms); }},
+     [](const MemberRow &m) { return seconds(m.last_heard_ms); }},
 };
 
 struct LinkMetric {
@@ -236,27 +236,26 @@ void add_family(PrometheusText &text, const Metrics &family, const Things &thing
     }
 }
 
-std::string member_labels(const HttpMember &member) {
-    return label("member", member.name) + (member.zone.empty() ? "" : label("zone", member.zone));
+std::string member_labels(const MemberRow &member) {
+    return label("member", member.name) + (member.zone[0] == '\0' ? "" : label("zone", member.zone));
 }
 
 void add_defects(PrometheusText &text, const HttpView &view) {
     text.begin("pg_ha_member_defect", "gauge", "1 for each defect of the member. Reachable members only.");
-    for (const HttpMember &member : view.members)
-        if (member.verdict)
-            for (const std::string &reason : member.verdict->reasons)
-                text.add(1, member_labels(member) + label("reason", reason));
+    for (const MemberRow &member : view.members)
+        for (const std::string &reason : defects_of(member))
+            text.add(1, member_labels(member) + label("reason", reason));
 }
 
-void add_resources(PrometheusText &text, const std::vector<HttpMember> &members) {
+void add_resources(PrometheusText &text, const std::vector<MemberRow> &members) {
     for (std::size_t i = 0; i < resource_count; ++i) {
         text.begin(std::string("pg_ha_member_") + resource_table[i].name, "gauge", resource_table[i].help);
-        for (const HttpMember &member : members)
+        for (const MemberRow &member : members)
             if (is_current(member.resources))
                 text.add(member.resources.at(i), member_labels(member));
     }
     text.begin("pg_ha_member_starved", "gauge", "1 if the member's host is starved of the resource.");
-    for (const HttpMember &member : members)
+    for (const MemberRow &member : members)
         for (const Shortage &shortage : shortages(member.resources))
             if (is_current(member.resources) && shortage.starved)
                 text.add(*shortage.starved, member_labels(member) + label("resource", shortage.resource));

@@ -4,8 +4,8 @@
 // fills it (src/server/httpd/http_view.cpp); nothing here knows PostgreSQL.
 #pragma once
 
-#include "core/resources.hpp"
 #include "core/tags.hpp"
+#include "member_row.hpp"
 
 #include <cstdint>
 #include <map>
@@ -18,38 +18,6 @@ namespace pg_ha {
 enum class ServerState { starting,
                          running,
                          stopping }; // running: it takes connections
-
-// A member's verdict, as in ha_fitness.
-struct HttpVerdict {
-    bool can_serve = true;
-    bool can_be_promoted = false;
-    std::vector<std::string> reasons{}; // the codes of its defects, most serious first
-    std::string detail{};               // describes the first of them
-    std::int64_t promotion_ms = -1;     // -1: it is not a standby
-};
-
-struct HttpMember {
-    std::string name, role, liveness, reason, host, zone;
-    std::uint16_t port = 0;
-    std::uint16_t http_port = 0; // 0: it has none, or does not say
-    int priority = 0;            // 0: it leads only where nobody else can
-    bool witness = false, voter = false, self = false, primary = false, in_sync_set = false;
-    bool fenced = false; // by an operator
-    bool streaming = false, in_recovery = false;
-    std::uint32_t timeline = 0;
-    std::uint64_t received = 0, replayed = 0; // positions in the WAL; 0: unknown
-    std::int64_t lag_bytes = -1;              // -1: unknown, as the next two
-    std::int64_t lag_ms = -1;
-    std::int64_t last_heard_ms = -1;
-
-    // Absent for a witness and for a member that is not alive.
-    std::optional<HttpVerdict> verdict;
-
-    // The primary's WAL that it has not replayed; lag_bytes is what it has not received.  -1: unknown.
-    std::int64_t replay_lag_bytes = -1;
-
-    ResourceReport resources{};
-};
 
 struct HttpLink { // from this server
     std::string to;
@@ -135,7 +103,7 @@ struct HttpView {
     std::map<std::string, std::uint64_t> failovers; // that this server has seen since it was started, by cause
     std::int64_t last_failover_ms = 0;              // so long there was no primary at the newest of them; 0: there was none
     std::int64_t unarchived_bytes = -1;             // unknown
-    std::vector<HttpMember> members;
+    std::vector<MemberRow> members;
     std::vector<HttpLink> links;
     std::vector<HttpKeptWal> kept_wal;
     std::vector<HttpRejoin> rejoins;
@@ -156,9 +124,9 @@ struct HttpView {
     bool https = false; // all servers have that alike
     Tags tags;
 
-    // The first of which this is true: view.first(&HttpMember::self).
-    const HttpMember *first(bool HttpMember::*what) const {
-        for (const HttpMember &member : members)
+    // The first of which this is true: view.first(&MemberRow::self).
+    const MemberRow *first(bool MemberRow::*what) const {
+        for (const MemberRow &member : members)
             if (member.*what)
                 return &member;
         return nullptr;

@@ -69,7 +69,11 @@ TEST(Answer, StatusOfAStandby) {
 TEST(Answer, DocumentsCarryTheVerdict) {
     HttpView view = standby_view();
     view.failover_ms = 2500;
-    view.members[1].verdict = HttpVerdict{true, true, {"replay_paused"}, "has paused replay", 300};
+    give_verdict(view.members[1], true, "replay_paused");
+    view.members[1].can_be_promoted = true;
+    set_text(view.members[1].defect_detail, "has paused replay");
+    view.members[1].promotion_ms = 300;
+    view.members[2].replay_lag_bytes = 9000;
     view.members[1].replay_lag_bytes = 7000;
     const Json verdict = Json::parse(R"({"can_serve": true, "can_be_promoted": true, "reasons": ["replay_paused"],
                                          "detail": "has paused replay", "promotion_ms": 300})");
@@ -79,6 +83,7 @@ TEST(Answer, DocumentsCarryTheVerdict) {
     EXPECT_EQ(overview["members"][1]["verdict"], verdict);
     EXPECT_EQ(overview["members"][1]["replay_lag_bytes"], 7000);
     EXPECT_EQ(overview["members"][2]["verdict"], nullptr);
+    EXPECT_EQ(overview["members"][2]["replay_lag_bytes"], -1);
     view.known = false;
     EXPECT_EQ(document(view, "/pg_ha")["members"][1]["verdict"], nullptr);
     EXPECT_EQ(document(view, "/pg_ha")["expected_failover_ms"], -1);
@@ -86,7 +91,7 @@ TEST(Answer, DocumentsCarryTheVerdict) {
 
 TEST(Answer, AnUnreachableStandbyDoesNotStream) {
     HttpView view = primary_view();
-    view.members[2].liveness = "unreachable";
+    set_text(view.members[2].liveness, "unreachable");
     EXPECT_EQ(document(view, "/patroni")["replication"].size(), 1u);
 }
 
@@ -101,10 +106,10 @@ TEST(Answer, TheClusterShowsTheOwnPendingRestart) {
 TEST(Answer, TheCluster) {
     HttpView view = standby_view();
     view.members[0].http_port = 8008;
-    view.members[1].replayed = 9000;
-    view.members[2].liveness = "unreachable";
+    view.members[1].replayed_lsn = 9000;
+    set_text(view.members[2].liveness, "unreachable");
     view.members.push_back(member("tiebreak", 0));
-    view.members.back().witness = true;
+    set_text(view.members.back().kind, "witness");
     const Json json = document(view, "/cluster");
     ASSERT_EQ(json["members"].size(), 3u);
     const Json &primary = json["members"][0], &standby = json["members"][1];

@@ -72,7 +72,7 @@ TEST(Health, NobodyMayReadWhatWasPerhapsNeverCommitted) {
 
 TEST(Health, LagCountsWhatWasNotReplayed) {
     HttpView view = standby_view();
-    view.members[1].replayed = 8976; // 1 kB behind
+    view.members[1].replayed_lsn = 8976; // 1 kB behind
     EXPECT_EQ(yes(view, "?lag=1024"), "/replica /read-only /quorum /read-only-quorum /health /liveness /readiness");
     EXPECT_EQ(yes(view, "?lag=1kB"), of_standby);
     EXPECT_EQ(yes(view, "?lag=0.9+kB"), "/health /liveness");
@@ -102,7 +102,7 @@ TEST(Health, TagsMustMatchButForThePrimary) {
 TEST(Health, ReadinessCanRequireASpareVote) {
     for (HttpView view : {primary_view(), standby_view()}) {
         const auto is_ready = [&view] { return yes(view, "?spare_vote_above=3").ends_with("/readiness"); };
-        view.members[2].liveness = "unreachable";
+        set_text(view.members[2].liveness, "unreachable");
         EXPECT_TRUE(is_ready()); // each of three members has a pod
         view.members.push_back(member("oslo", 10000));
         view.members[3].voter = false;
@@ -111,7 +111,7 @@ TEST(Health, ReadinessCanRequireASpareVote) {
         view.members[3].voter = true;
         view.voters = 5;
         EXPECT_TRUE(is_ready());
-        view.members[4].liveness = "unreachable";
+        set_text(view.members[4].liveness, "unreachable");
         EXPECT_FALSE(is_ready());
         EXPECT_TRUE(yes(view).ends_with("/readiness"));
     }
@@ -137,25 +137,25 @@ TEST(Health, AHangingWorkerIsNotAliveUnlessPaused) {
 
 TEST(Health, APrimaryThatKeepsItsRolePassesDespiteItsVerdict) {
     HttpView primary = primary_view();
-    primary.members[0].verdict = HttpVerdict{false, false, {"write_failed"}};
+    give_verdict(primary.members[0], false, "write_failed");
     EXPECT_EQ(yes(primary), of_primary);
 }
 
 TEST(Health, NoVerdictTakesTheLastUsableStandbyOut) {
     HttpView view = standby_view();
-    for (HttpMember &member : view.members)
-        member.verdict = HttpVerdict{false, false, {"write_failed"}};
+    for (MemberRow &member : view.members)
+        give_verdict(member, false, "write_failed");
     EXPECT_EQ(yes(view), of_standby);
-    view.members[0].verdict = HttpVerdict{};
+    give_verdict(view.members[0], true);
     EXPECT_EQ(yes(view), "/replica /quorum /health /liveness /readiness") << "the primary passes the other checks";
-    view.members[1].verdict = HttpVerdict{false, false, {"unreachable"}};
+    give_verdict(view.members[1], false, "unreachable");
     EXPECT_EQ(yes(view), "/liveness") << "it is not usable";
 }
 
 TEST(Health, AStandbyThatCannotServeLeavesItsClientsToAnother) {
     HttpView standby = standby_view();
-    standby.members[1].verdict = HttpVerdict{false, false, {"write_failed"}};
-    standby.members[2].verdict = HttpVerdict{};
+    give_verdict(standby.members[1], false, "write_failed");
+    give_verdict(standby.members[2], true);
     EXPECT_EQ(yes(standby), "/liveness");
     standby.known = false;
     EXPECT_EQ(yes(standby), "/liveness") << "the last verdict counts";
@@ -163,14 +163,14 @@ TEST(Health, AStandbyThatCannotServeLeavesItsClientsToAnother) {
 
 TEST(Health, OnlyItsOwnAbilityToServeCounts) {
     HttpView view = standby_view();
-    view.members[0].verdict = HttpVerdict{false, false, {"postmaster_hangs"}};
-    view.members[1].verdict = HttpVerdict{true, false, {"disk_full"}};
+    give_verdict(view.members[0], false, "postmaster_hangs");
+    give_verdict(view.members[1], true, "disk_full");
     EXPECT_EQ(yes(view), of_standby);
 }
 
 TEST(Health, AHangingPostmasterIsNotAliveUnlessPaused) {
     HttpView view = standby_view();
-    view.members[1].verdict = HttpVerdict{false, false, {"postmaster_hangs", "disk_full"}};
+    give_verdict(view.members[1], false, "postmaster_hangs,disk_full");
     EXPECT_EQ(yes(view), "");
     view.paused = true;
     EXPECT_EQ(yes(view), "/liveness");

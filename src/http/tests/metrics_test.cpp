@@ -37,7 +37,7 @@ TEST(Metrics, OfAPrimaryAndItsMembers) {
     HttpView view = primary_view();
     view.lease_left_ms = 1500;
     view.members[1].lag_bytes = 300;
-    view.members[2].liveness = "unreachable";
+    set_text(view.members[2].liveness, "unreachable");
     view.links = {{"paris", 250, 2}};
     view.kept_wal = {{"pg_ha_1", "rome", "holding", 5000, 10000}};
     view.rejoins = {{"rome", true, 40}};
@@ -69,9 +69,9 @@ TEST(Metrics, OfRoutedSessions) {
 TEST(Metrics, OfMembersSayOnlyWhatCanBeWrong) {
     HttpView view = standby_view();
     view.members[1].streaming = false;
-    view.members[2].liveness = "unreachable";
+    set_text(view.members[2].liveness, "unreachable");
     view.members.push_back(member("oslo", 0));
-    view.members.back().witness = true;
+    set_text(view.members.back().kind, "witness");
     const std::string text = metrics_text(view);
     EXPECT_EQ(text.find("\npg_ha_member_alive{scope=\"c1\",name=\"paris\",member=\"paris\"}"), std::string::npos);
     expect_line(view, R"(pg_ha_member_alive{scope="c1",name="paris",member="london"} 1)");
@@ -84,8 +84,9 @@ TEST(Metrics, OfMembersSayOnlyWhatCanBeWrong) {
 TEST(Metrics, OfVerdicts) {
     HttpView view = primary_view();
     view.failover_ms = 2500;
-    view.members[0].verdict = HttpVerdict{};
-    view.members[1].verdict = HttpVerdict{false, false, {"replay_stalled", "replay_slow"}, "", 12500};
+    give_verdict(view.members[0], true);
+    give_verdict(view.members[1], false, "replay_stalled,replay_slow");
+    view.members[1].promotion_ms = 12500;
     view.members[1].replay_lag_bytes = 7000;
     expect_line(view, R"(pg_ha_expected_failover_seconds{scope="c1",name="london"} 2.5)");
     expect_line(view, R"(pg_ha_member_can_serve{scope="c1",name="london",member="london"} 1)");

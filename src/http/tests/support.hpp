@@ -7,17 +7,28 @@
 
 namespace pg_ha {
 
-inline HttpMember member(const std::string &name, std::uint64_t position) {
-    HttpMember member;
-    member.name = name;
-    member.role = "standby";
-    member.liveness = "alive";
-    member.host = name + ".example";
-    member.port = 5432;
-    member.voter = member.in_sync_set = member.streaming = member.in_recovery = true;
+template <std::size_t size> void set_text(char (&field)[size], const std::string &text) {
+    field[text.copy(field, size - 1)] = '\0';
+}
+
+inline MemberRow member(const std::string &name, std::uint64_t position) {
+    MemberRow member = {};
+    set_text(member.name, name);
+    set_text(member.role, "standby");
+    set_text(member.liveness, "alive");
+    set_text(member.postgres_host, name + ".example");
+    member.postgres_port = 5432;
+    member.voter = member.in_sync_set = member.streaming = member.in_recovery = member.position_known = true;
     member.timeline = 3;
-    member.received = member.replayed = position;
+    member.lsn = member.replayed_lsn = position;
+    member.lag_bytes = member.lag_ms = member.last_heard_ms = member.promotion_ms = member.replay_lag_bytes = -1;
     return member;
+}
+
+inline void give_verdict(MemberRow &member, bool can_serve, const std::string &defects = "") {
+    member.has_verdict = true;
+    member.can_serve = can_serve;
+    set_text(member.defects, defects);
 }
 
 // As paris sees it: a standby with all that london, the primary, has.
@@ -34,7 +45,7 @@ inline HttpView standby_view() {
     view.write_quorum = 2;
     view.lag_max = 1000;
     view.members = {member("london", 10000), member("paris", 10000), member("rome", 10000)};
-    view.members[0].primary = true;
+    view.members[0].is_primary = true;
     view.members[0].streaming = view.members[0].in_recovery = false;
     view.members[1].self = true;
     return view;

@@ -12,7 +12,6 @@
 #include "shared/health.hpp"
 #include "shared/guc.hpp"
 #include "core/tags.hpp"
-#include "net/addresses.hpp"
 #include "shared/read_limit.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/sessions.hpp"
@@ -42,47 +41,6 @@ constexpr uint64 look_around_every_ns = 10 * ns_per_ms;
 double seconds_of(TimestampTz at) { // since 1970
     constexpr double epochs_apart = static_cast<double>(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * SECS_PER_DAY;
     return at == 0 ? 0 : static_cast<double>(at) / 1e6 + epochs_apart;
-}
-
-bool is(const char *text, const char *what) {
-    return std::strcmp(text, what) == 0;
-}
-
-HttpVerdict verdict_of(const MemberRow &row) {
-    return {row.can_serve, row.can_be_promoted, split_list(row.defects), row.defect_detail, row.promotion_ms};
-}
-
-HttpMember member_of(const MemberRow &row) {
-    HttpMember member;
-    member.name = row.name;
-    member.role = row.role;
-    member.liveness = row.liveness;
-    member.reason = row.reason;
-    member.host = row.postgres_host;
-    member.zone = row.zone;
-    member.priority = row.priority;
-    member.port = static_cast<std::uint16_t>(row.postgres_port);
-    member.http_port = static_cast<std::uint16_t>(row.http_port);
-    member.witness = is(row.kind, "witness");
-    member.voter = row.voter;
-    member.self = row.self;
-    member.primary = row.is_primary;
-    member.in_sync_set = row.in_sync_set;
-    member.fenced = row.fenced;
-    member.streaming = row.streaming;
-    member.in_recovery = row.in_recovery;
-    member.timeline = row.timeline;
-    member.received = row.position_known ? row.lsn : 0;
-    member.replayed = row.replayed_lsn;
-    member.lag_bytes = row.lag_bytes;
-    member.lag_ms = row.lag_ms;
-    member.last_heard_ms = row.last_heard_ms;
-    if (row.has_verdict) {
-        member.verdict = verdict_of(row);
-        member.replay_lag_bytes = row.replay_lag_bytes;
-    }
-    member.resources = row.resources;
-    return member;
 }
 
 // The worker reports some times within a lease, and once a second where it takes no part.  Nobody waits for a standby's.
@@ -229,15 +187,12 @@ void ServerView::copy_cluster() {
 
 void ServerView::copy_members() {
     const Snapshot &from = *snapshot_;
-    view_.members.clear();
+    view_.members.assign(from.members, from.members + from.member_count);
     view_.links.clear();
     view_.unarchived_bytes = -1;
-    for (int i = 0; i < from.member_count; i++) {
-        const MemberRow &row = from.members[i];
-        view_.members.push_back(member_of(row));
+    for (const MemberRow &row : view_.members)
         if (row.self && !row.in_recovery && row.archived_timeline == row.timeline && row.timeline != 0)
             view_.unarchived_bytes = static_cast<std::int64_t>(row.lsn - Min(row.lsn, row.archived_lsn));
-    }
     for (int i = 0; i < from.link_count; i++) {
         const LinkRow &link = from.links[i];
         if (from.members[link.from].self)
@@ -315,7 +270,7 @@ std::vector<ServerEvent> ServerView::events(std::size_t most) { return events_af
 // The file of the newest timeline has a line for each before it.
 std::vector<HistoryEntry> ServerView::history() {
     const HttpView &view = look();
-    const HttpMember *self = view.first(&HttpMember::self);
+    const MemberRow *self = view.first(&MemberRow::self);
     const auto file_of = [](std::uint32_t timeline) {
         char path[64];
         snprintf(path, sizeof(path), "pg_wal/%08X.history", timeline);

@@ -117,17 +117,19 @@ public:
     std::vector<ServerEvent> events(std::size_t) override { return {}; }
 
 private:
-    static HttpMember other(const Member &from) {
-        HttpMember member;
-        member.name = from.name;
-        member.role = member.liveness = "unknown";
-        member.host = from.postgres.host;
-        member.port = from.postgres.port;
-        member.witness = from.kind == MemberKind::witness;
+    static MemberRow other(const Member &from) {
+        MemberRow member = {};
+        strlcpy(member.name, from.name.c_str(), sizeof(member.name));
+        strlcpy(member.kind, from.kind == MemberKind::witness ? "witness" : "data", sizeof(member.kind));
+        strlcpy(member.role, "unknown", sizeof(member.role));
+        strlcpy(member.liveness, "unknown", sizeof(member.liveness));
+        strlcpy(member.postgres_host, from.postgres.host.c_str(), sizeof(member.postgres_host));
+        member.postgres_port = from.postgres.port;
         member.voter = from.voter;
         member.priority = from.priority;
-        if (!member.witness)
-            member.http_port = static_cast<std::uint16_t>(guc_http_port); // all servers should have the same
+        member.lag_bytes = member.lag_ms = member.last_heard_ms = -1;
+        if (!member.is_witness())
+            member.http_port = guc_http_port; // all servers should have the same
         return member;
     }
     HttpView view_;

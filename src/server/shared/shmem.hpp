@@ -14,7 +14,7 @@ extern "C" {
 }
 
 #include "authorizations.hpp"
-#include "core/resources.hpp"
+#include "http/member_row.hpp"
 #include "readiness_report.hpp"
 #include "relay_mailbox.hpp"
 #include "schema_report.hpp"
@@ -27,9 +27,6 @@ extern "C" {
 
 namespace pg_ha {
 
-inline constexpr int ha_name_bytes = 64;
-inline constexpr int ha_host_bytes = 128;
-inline constexpr int ha_text_bytes = 256;
 inline constexpr int ha_members_max = 32;
 inline constexpr int ha_events_max = 1000;
 inline constexpr int ha_failover_causes = 3;
@@ -46,45 +43,6 @@ struct Upstream {
 using SyncNames = char[ha_members_max * (ha_name_bytes + 2) + 32]; // every member, quoted, after "ANY n ("
 
 // ---- status snapshot: plain data, strings always terminated -------------------------------------
-
-struct MemberRow {
-    uint64 id;
-    uint64 incarnation;
-    char name[ha_name_bytes];
-    char kind[16];     // data | witness
-    char role[16];     // to_string(Role)
-    char liveness[16]; // alive | suspect | unreachable
-    char peer_host[ha_host_bytes];
-    char postgres_host[ha_host_bytes];
-    char address[ha_name_bytes]; // Runtime::address_of()
-    int32 peer_port, postgres_port, http_port, priority;
-    bool voter, self, is_primary, in_sync_set, fenced, streaming, position_known, in_recovery;
-    uint32 term, timeline;
-    uint64 lsn, replayed_lsn;
-    uint32 archived_timeline; // Outside::archived
-    uint64 archived_lsn;
-    uint64 checkpoint_redo;     // Outside::checkpoint_redo
-    bool reserves_transactions; // Outside::reserves_transactions
-    int64 lag_bytes;            // -1 unknown
-    int64 lag_ms;               // replay delay; -1 unknown
-    int64 last_heard_ms;        // -1 never, 0 self
-    char reason[ha_text_bytes];
-    char reason_codes[ha_name_bytes]; // separated by commas
-    char zone[ha_name_bytes];         // empty: not said
-    ResourceReport resources;         // its last report, with the age that it has in this snapshot
-
-    // Outside::logical_slots
-    bool synchronizes_slots, has_slot_digest;
-    uint32 slot_digest, catalog_xmin;
-    uint64 slots_copied_at;
-
-    // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
-    bool has_verdict, can_serve, can_be_promoted;
-    char defects[ha_text_bytes]; // codes, separated by commas; empty: none
-    char defect_detail[ha_text_bytes];
-    int64 promotion_ms;     // -1: not a standby, or no verdict
-    int64 replay_lag_bytes; // the primary's WAL that it has not replayed; -1: unknown
-};
 
 struct LinkRow {
     int16 from, to;      // index into members
