@@ -102,10 +102,11 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
         if (tag.name != "delayed" || (view.known && health({"/replica", {{"tag_delayed", tag.value}}}, view) == true))
             routing::encode(tags, routing::NamedValue{tag.name, tag.value});
     std::string members;
-    for (const HttpMember &member : view.members)
-        if (!member.witness)
-            routing::encode(members, routing::ListedMember{member.name, member.host, member.port,
-                                                           member.liveness != "unreachable", member.replay_lag_bytes});
+    for (const MemberRow &member : view.members)
+        if (!member.is_witness())
+            routing::encode(members, routing::ListedMember{
+                                         member.name, member.postgres_host, static_cast<uint16>(member.postgres_port),
+                                         !member.has_liveness("unreachable"), member.current_replay_lag()});
     routing::Status status{.name = view.node_name, .term = view.term, .tags = tags, .members = members};
     status.tls = tls;
     status.newest_commit = pg_atomic_read_u64(&session_table->newest_commit);
@@ -115,9 +116,9 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     status.at_limit = object_whose_backends_yield();
     status.takes_writes = server_takes_writes(view);
     status.takes_reads = view.known && health({"/replica", {}}, view).value_or(false);
-    if (const HttpMember *self = view.first(&HttpMember::self)) {
+    if (const MemberRow *self = view.first(&MemberRow::self)) {
         status.timeline = self->timeline;
-        status.flushed_lsn = self->received;
+        status.flushed_lsn = self->received();
         status.zone = self->zone;
     }
     std::string body;
