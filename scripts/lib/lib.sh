@@ -553,11 +553,16 @@ stage_postgres() {
 }
 
 copy_build() {
-    local program scripts=$root/extension
+    local program version scripts=$root/extension
     [ -d "$scripts" ] || scripts=$root # in a release before 1.6
     cp "$1" "$stage$lib/"
     cp "$build/pg_ha_rejoin" "$stage$pg_bindir/"
     cp "$root/pg_ha.control" "$scripts"/pg_ha--*.sql "$stage$share/extension/"
+    # No package has these base scripts.  With them, a test can create the extension of any earlier release.
+    for version in 1.0 1.1; do
+        local fixture=$root/test/releases/$version/interface.sql
+        if [ -e "$fixture" ]; then cp "$fixture" "$stage$share/extension/pg_ha--$version.sql"; fi
+    done
     for program in pg_ha_webhook pg_hactl pg_ha_router; do
         if [ -x "$build/$program" ]; then cp "$build/$program" "$stage$pg_bindir/"; fi
     done

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What people see: status functions behind the views of pg_ha--1.1.sql.  They only copy rows out of
+// What people see: status functions behind the views of pg_ha--2.0.sql.  They only copy rows out of
 // shared memory, take no lock, touch no catalog of ours, and work in recovery, before bootstrap and
 // when the node worker is dead.  Then the ages keep growing and the reason says so.
 //
