@@ -5,8 +5,7 @@ BUILD      ?= build
 # One name for each file, or what depends on it is not seen.
 override BUILD := $(subst ^,,$(subst ^$(CURDIR)/,,^$(BUILD)))
 EXTENSION   = pg_ha
-DATA        = $(patsubst %,extension/pg_ha--%.sql,1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--2.0)
-DATA_built  = $(patsubst %,extension/pg_ha--%.sql,1.0 1.0--1.1 1.0--1.2 1.2)
+DATA        = $(patsubst %,extension/pg_ha--%.sql,2.0 1.0--1.2 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--2.0)
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
 SERVER      = $(wildcard src/server/*.cpp src/server/*/*.cpp src/server/routed/*/*.cpp)
@@ -54,20 +53,5 @@ COMPILE.cc  = $(CCACHE) $(CXX) $(CXXFLAGS) $(CPPFLAGS) -c
 uninstall: uninstall-programs
 uninstall-programs:
 	rm -f $(addprefix '$(DESTDIR)$(bindir)'/,$(notdir $(SCRIPTS_built)))
-
-extension/pg_ha--1.0.sql: test/releases/1.0/interface.sql
-	cp $< $@
-
-extension/pg_ha--1.0--1.1.sql: %: %.in extension/pg_ha--1.1.sql
-	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '/^.echo/d' extension/pg_ha--1.1.sql | sed -e '/^INTERFACE$$/{r /dev/stdin' -e 'd}' $< >$@
-
-# The SQL up to 1.2 is frozen.  Later versions have only an update script, which PostgreSQL runs after pg_ha--1.2.sql.
-extension/pg_ha--1.2.sql: extension/pg_ha--1.1.sql extension/pg_ha--1.1--1.2.sql
-	{ cat $<; echo; sed '/^.echo/d' extension/pg_ha--1.1--1.2.sql; } >$@
-
-extension/pg_ha--1.0--1.2.sql: %: %.in extension/pg_ha--1.1.sql extension/pg_ha--1.1--1.2.sql
-	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '1,/^.echo/d' -e '/^-- -+ privileges/,$$d' extension/pg_ha--1.1.sql | \
-		sed -e '/^INTERFACE$$/{r /dev/stdin' -e 'd}' $< >$@
-	{ echo; sed '/^.echo/d' extension/pg_ha--1.1--1.2.sql; } >>$@
 
 include dev.mk

@@ -9,7 +9,7 @@ programs: archives
 	cmake --build $(BUILD) --target rejoin webhook cli
 
 MODULE_FILE = $(if $(IS_QUICK),$(BUILD)/)$(shlib)
-module: $(MODULE_FILE) $(DATA_built) ## pg_ha.so and its SQL scripts, without the programs
+module: $(MODULE_FILE) ## pg_ha.so, without the programs
 
 $(BUILD)/$(shlib): $(OBJS) $(ARCHIVES)
 	$(CXX) $(CXXFLAGS) -shared -o $@ $(OBJS) $(LDFLAGS) $(SHLIB_LINK)

@@ -41,8 +41,7 @@ DROP SCHEMA "Private";
 DROP ROLE regress_ha_member;
 
 ALTER ROLE ha_operator LOGIN;
-CREATE EXTENSION pg_ha VERSION '1.1';
-ALTER EXTENSION pg_ha UPDATE;
+CREATE EXTENSION pg_ha;
 SELECT count(*) FROM operator_functions;
 DROP EXTENSION pg_ha;
 DROP ROLE ha_operator;
