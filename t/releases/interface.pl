@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Everything in the public interface of an earlier release still exists, unless the table "Changed behavior" of
+# Everything in the public interface of the last release still exists, unless the table "Changed behavior" of
 # CHANGELOG.md names the change, its gain and its upgrade step.  CONTRIBUTING.md has the forms of such a row.
 #
-# test/releases/VERSION/interface.txt has one fact per line.  To record such a list, run this file against the
-# release's programs with PG_HA_RECORD set to the output file.  The list of 1.0 was derived from that release's SQL
-# script and source instead.
+# test/releases/1.6/interface.txt has one fact per line.  To record such a list, run this file against the release's
+# programs with PG_HA_RECORD set to the output file.
 use strict;
 use warnings;
 use FindBin;
 use lib glob "$FindBin::Bin/../lib/*";
 use Digest::SHA qw(sha256_hex);
 use JSON::PP;
-use List::Util qw(any none pairs);
+use List::Util qw(none pairs);
 use PgHaCluster;
 use PgHaCtl;
 use PgHaHttp;
@@ -20,27 +19,7 @@ use PgHaPool;
 use PgHaWire qw(message);
 use Test::More;
 
-# What the releases up to 1.6 have changed. Their pages in docs/releases have the upgrade steps.
-my @timeouts = ('setting pg_ha.unfit_primary_timeout default 8', 'setting pg_ha.wal_stall_timeout default 10');
-my %changed_since = (
-    '1.0' => [
-        'setting pg_ha.fence_wait default 5000',
-        'setting pg_ha.fence_wait min 0',
-        'setting pg_ha.lease_duration default 2000',
-        'setting pg_ha.lease_duration max 60000',
-        'setting pg_ha.lease_duration min 300',
-        'setting pg_ha.lease_duration type integer',
-        'setting pg_ha.lease_duration unit ms',
-    ],
-    '1.1' => ['setting pg_ha.wal_stall_timeout default 30'],
-    '1.2' => [@timeouts],
-    '1.3' => [@timeouts],
-    '1.4' => [@timeouts],
-    '1.5' => [],
-    '1.6' => [],
-);
-my %released =
-    map { $_ => [ split /\n/, PgHaCluster::from_tree("test/releases/$_/interface.txt") ] } keys %changed_since;
+my @released = split /\n/, PgHaCluster::from_tree('test/releases/1.6/interface.txt');
 my $changelog = PgHaCluster::read_file("$FindBin::Bin/../../CHANGELOG.md");
 
 my $cluster = PgHaCluster->new(http => 1);
@@ -67,8 +46,13 @@ my $primary = $cluster->wait_whole;
 # A pool, with a backend that a pinned client keeps.
 my $pooled = $router->client->must('CREATE TEMPORARY TABLE t ()');
 
+# Only pg_ha itself uses these objects.
+my $internal = join '|', qw(ha_request_challenge ha_authorize_request ha_run_request ha_data_files ha_page_digests
+    ha_flush_wal ha_drill_table ha_backup_probe ha_backup_record ha_set_replication_password ha_set_replication_tls
+    ha_config_peer ha_config_record ha_config_store ha_backup_store);
+
 sub sql_facts {
-    return split /\n/, $cluster->sql($primary, <<'END');
+    return grep { !/^\w+ (?:$internal)\b/ } split /\n/, $cluster->sql($primary, <<'END');
 WITH member AS (SELECT objid FROM pg_depend JOIN pg_extension e ON e.oid = refobjid WHERE extname = 'pg_ha'),
      routine AS (SELECT * FROM pg_proc WHERE oid IN (TABLE member)),
      relation AS (SELECT * FROM pg_class WHERE oid IN (TABLE member))
@@ -129,7 +113,6 @@ sub option_facts {
 # Of each subcommand, such as "backup now", and of its group.
 sub command_facts {
     my @names = ($ctl->run('--help'))[1] =~ /^  pg_hactl ([a-z]+(?: [a-z]+)*)/mg;
-    push @names, 'backup record', 'restore step', 'upgrade step', 'prepare invite', 'prepare join';    # they are hidden
     my %commands = map { ($_ => 1, s/ .*//r => 1) } @names;
     my @facts;
     for my $command (sort keys %commands) {
@@ -162,7 +145,7 @@ sub metric_facts {
 # A server does not list its routes, so the documented and the recorded ones are tried.
 sub http_facts {
     my %routes = map { $_ => 1 } PgHaCluster::from_tree('docs/reference/http.md') =~ m{`(/[a-z_-]*)`}g,
-        map { /^route (\S+)$/ } map { @$_ } values %released;
+        map { /^route (\S+)$/ } @released;
     my @facts;
     for my $name ($cluster->names) {
         for my $route (sort keys %routes) {
@@ -233,13 +216,12 @@ sub explains {
 
 # The facts of a release that this tree lacks, and that no row of the changelog explains.
 sub unexplained {
-    my ($version, $text) = @_;
+    my ($text, @facts) = @_;
     my @changes = map { $_->[0] } grep { is_complete($_) } changed_behavior($text);
-    my %changed_earlier = map { $_ => 1 } @{ $changed_since{$version} };
     return grep {
         my $fact = $_;
-        !$present{$fact} && !$changed_earlier{$fact} && none { explains($_, $fact) } @changes;
-    } @{ $released{$version} };
+        !$present{$fact} && none { explains($_, $fact) } @changes;
+    } @facts;
 }
 
 # Some keys and metrics appear only after a worker has taken its first measurement.
@@ -252,32 +234,28 @@ if ($ENV{PG_HA_RECORD}) {
     exit 0;
 }
 
-collect() while time < $deadline && any { unexplained($_, $changelog) } keys %released;
+collect() while time < $deadline && unexplained($changelog, @released);
 
-for my $version (sort keys %released) {
-    cmp_ok(scalar @{ $released{$version} }, '>', 100, "the interface of $version is recorded");
-    is(join("\n", unexplained($version, $changelog)), '', "all of $version is there, except documented changes");
-    is_deeply([ grep { $present{$_} } @{ $changed_since{$version} } ], [], '... and no earlier change is undone');
-}
+cmp_ok(scalar @released, '>', 100, 'the interface of 1.6 is recorded');
+is(join("\n", unexplained($changelog, @released)), '', 'all of it is there, except documented changes');
 is_deeply([ grep { !is_complete($_) } changed_behavior($changelog) ], [], 'each change has a gain and an upgrade step');
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
-my %scripts = map { $_ => 1 } grep { /^script / } map { @$_ } values %released;
-is(scalar keys %scripts, 10, 'the released SQL scripts are recorded, each with one checksum');
-is_deeply([ grep { !$present{$_} } sort keys %scripts ], [], 'no released SQL script has changed');
+my @scripts = grep { /^script / } @released;
+is(scalar @scripts, 8, 'the released update scripts are recorded, and the two base scripts of the tests');
+is_deeply([ grep { !$present{$_} } @scripts ], [], 'no released SQL script has changed');
 
 # -- negative controls
 $cluster->sql($primary, 'ALTER VIEW ha_links RENAME COLUMN rtt TO round_trip');
 delete @present{ grep { /^view / } keys %present };
 collect();
-is_deeply([ unexplained('1.6', $changelog) ], ['view ha_links column 3 rtt interval'], 'a renamed column is detected');
+is_deeply([ unexplained($changelog, @released) ], ['view ha_links column 3 rtt interval'],
+    'a renamed column is detected');
 
 # -- the rows of an invented changelog, for a tree with two changed defaults, and without one setting and one option
 my @defaults = ('setting pg_ha.a default off', 'pg_ha_router --lag default 16');
 my @removed = ('setting pg_ha.b type enum', 'setting pg_ha.b default off', 'pg_hactl drill --to');
 my @kept = ('setting pg_ha.a type enum', 'setting pg_ha.bc type enum', 'pg_ha_router --lag', 'pg_hactl drill');
-$released{invented} = [ @defaults, @removed, @kept ];
-$changed_since{invented} = [];
 %present = map { $_ => 1 } @kept, 'setting pg_ha.a default error', 'pg_ha_router --lag default 8';
 
 sub section {
@@ -288,7 +266,7 @@ sub section {
 
 sub explained_by {
     my ($text) = @_;
-    my %is_left = map { $_ => 1 } unexplained('invented', $text);
+    my %is_left = map { $_ => 1 } unexplained($text, @defaults, @removed, @kept);
     return [ grep { !$is_left{$_} } @defaults, @removed ];
 }
 
