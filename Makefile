@@ -1,6 +1,6 @@
 # make, make install, make installcheck: as every PGXS extension.
-# The module is src/server linked with the archives that CMake builds (core, os, member, driver, net, routing, http), so server,
-# simulator and tests run the same object code.
+# The module is src/server linked with the archives that CMake builds (core, os, member, driver, net, routing, web, http), so
+# server, simulator and tests run the same object code.
 BUILD      ?= build
 # One name for each file, or what depends on it is not seen.
 override BUILD := $(subst ^,,$(subst ^$(CURDIR)/,,^$(BUILD)))
@@ -53,5 +53,49 @@ COMPILE.cc  = $(CCACHE) $(CXX) $(CXXFLAGS) $(CPPFLAGS) -c
 uninstall: uninstall-programs
 uninstall-programs:
 	rm -f $(addprefix '$(DESTDIR)$(bindir)'/,$(notdir $(SCRIPTS_built)))
+
+.PHONY: archives programs
+archives: $(BUILD)/build.ninja
+	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_web pg_ha_http
+
+# After the archives, because two runs of Ninja must not share a directory.
+programs: archives
+	cmake --build $(BUILD) --target rejoin webhook cli
+
+$(BUILD)/build.ninja:
+	cmake -S . -B $(BUILD) -G Ninja
+
+$(ARCHIVES): archives
+$(SCRIPTS_built): programs
+$(shlib): $(ARCHIVES)
+$(OBJS): | archives
+-include $(OBJS:.o=.d)
+
+# It prints a count as Ninja does, which scripts/lib/lib.sh shows as the progress.
+define compile_counted
+@mkdir -p $(@D)
+@echo '[$(eval COMPILED += $@)$(words $(COMPILED))/$(words $(OBJS))] $@'
+$(COMPILE.cc) -o $@ $<
+endef
+$(ALONE:%=$(BUILD)/server/%.o): $(BUILD)/server/%.o: src/server/%.cpp
+	$(compile_counted)
+$(ROOMS:%=$(BUILD)/server/%.o): %.o: %.cpp
+	$(compile_counted)
+
+# Written again only when a file has come or gone.
+ROOM_SOURCES = $(ROOMS:%=$(BUILD)/server/%.cpp)
+$(ROOM_SOURCES): $(BUILD)/server/%.cpp: FORCE
+	@mkdir -p $(@D)
+	@printf '#include "%s"\n' $(patsubst src/server/%,%,$(filter src/server/$*/%,$(SERVER))) >$@.new
+	@cmp -s $@.new $@ && rm $@.new || mv $@.new $@
+.PHONY: FORCE
+
+# What was compiled with the headers of another PostgreSQL is compiled again; their dates need not tell.
+HEADERS = $(BUILD)/headers-of-$(VERSION)
+$(OBJS): $(HEADERS)
+$(HEADERS):
+	@mkdir -p $(BUILD)
+	@rm -f $(BUILD)/headers-of-*
+	@touch $@
 
 include dev.mk

@@ -1,46 +1,11 @@
 # Developer commands, beside what PGXS gives.  `make help` lists them.
-.PHONY: archives programs module unit sim planted format lint models help
-
-archives: $(BUILD)/build.ninja
-	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_web pg_ha_http
-
-# After the archives, because two runs of Ninja must not share a directory.
-programs: archives
-	cmake --build $(BUILD) --target rejoin webhook cli
+.PHONY: module unit sim planted format lint models help
 
 MODULE_FILE = $(if $(IS_QUICK),$(BUILD)/)$(shlib)
 module: $(MODULE_FILE) ## pg_ha.so, without the programs
 
 $(BUILD)/$(shlib): $(OBJS) $(ARCHIVES)
 	$(CXX) $(CXXFLAGS) -shared -o $@ $(OBJS) $(LDFLAGS) $(SHLIB_LINK)
-
-$(BUILD)/build.ninja:
-	cmake -S . -B $(BUILD) -G Ninja
-
-$(ARCHIVES): archives
-$(SCRIPTS_built): programs
-$(shlib): $(ARCHIVES)
-$(OBJS): | archives
--include $(OBJS:.o=.d)
-
-# It prints a count as Ninja does, which scripts/lib/lib.sh shows as the progress.
-define compile_counted
-@mkdir -p $(@D)
-@echo '[$(eval COMPILED += $@)$(words $(COMPILED))/$(words $(OBJS))] $@'
-$(COMPILE.cc) -o $@ $<
-endef
-$(ALONE:%=$(BUILD)/server/%.o): $(BUILD)/server/%.o: src/server/%.cpp
-	$(compile_counted)
-$(ROOMS:%=$(BUILD)/server/%.o): %.o: %.cpp
-	$(compile_counted)
-
-# Written anew only when a file has come or gone.
-ROOM_SOURCES = $(ROOMS:%=$(BUILD)/server/%.cpp)
-$(ROOM_SOURCES): $(BUILD)/server/%.cpp: FORCE
-	@mkdir -p $(@D)
-	@printf '#include "%s"\n' $(patsubst src/server/%,%,$(filter src/server/$*/%,$(SERVER))) >$@.new
-	@cmp -s $@.new $@ && rm $@.new || mv $@.new $@
-.PHONY: FORCE
 
 unit: $(BUILD)/build.ninja ## unit and scenario tests; no server needed
 	cmake --build $(BUILD)
@@ -195,10 +160,5 @@ rejoin-loops: ## 30 primaries in a row lose their term and come home; about 10 m
 	PG_HA_REJOIN_LOOPS=30 scripts/test --only build --tap failover/demote_loops.pl
 	@grep '^# loops ' $(BUILD)/log/test-tap.log
 
-# What was compiled with the headers of another PostgreSQL is compiled anew; their dates need not tell.
-HEADERS = $(BUILD)/headers-of-$(VERSION)
-$(OBJS) $(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module stubborn_module other_table_module older_server rmgr_module oauth_module): $(HEADERS)
-$(HEADERS):
-	@mkdir -p $(BUILD)
-	@rm -f $(BUILD)/headers-of-*
-	@touch $@
+# These, too, are compiled again for another PostgreSQL.
+$(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module stubborn_module other_table_module older_server rmgr_module oauth_module): $(HEADERS)
