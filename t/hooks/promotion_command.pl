@@ -146,9 +146,8 @@ for my $cause (qw(switchover clean_stop)) {
     local $ENV{PG_HA_CAUSE} = $cause;
     is(switch_off('on', 30), '0 ', "after a $cause the host stays on, whatever the text is");
 }
-is(switch_off('on', 30, 'london hands over'), '0 ', 'without a code, as from release 1.1, the text decides');
 {
     local $ENV{PG_HA_CAUSE} = 'timeout';
-    is(switch_off('on', 30, 'london hands over'), "0 london is off\noff", 'with a code the text does not');
+    is(switch_off('on', 30, 'london hands over'), "0 london is off\noff", 'after a timeout it is switched off, whatever the text is');
 }
 done_testing;

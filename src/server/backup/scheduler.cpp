@@ -42,7 +42,6 @@ namespace {
 // A standby that replays later than this would not see that a test has been run.
 constexpr int64 tester_lag_max_ms = 60000;
 constexpr double fetch_retry_s = 5;
-constexpr double first_release_with_tests = 10200;
 
 double wall_clock() {
     return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
@@ -58,8 +57,7 @@ double utc_offset_at(double now) {
 
 bool can_test(const MemberRow &member) {
     return config::is_alive(member) && member.in_recovery && member.streaming && !member.fenced &&
-           member.lag_ms < tester_lag_max_ms && strstr(member.defects, "replay_paused") == nullptr &&
-           member.resources[Resource::pg_ha_version] >= first_release_with_tests;
+           member.lag_ms < tester_lag_max_ms && strstr(member.defects, "replay_paused") == nullptr;
 }
 
 std::vector<Tester> testers_of(const pg_ha::Snapshot &cluster) {

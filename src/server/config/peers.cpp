@@ -90,11 +90,10 @@ private:
             answer.text = PQgetvalue(result.get(), 0, 0);
         else if (state.size() != 5 || field(PG_DIAG_SEVERITY_NONLOCALIZED) != "ERROR")
             return give_up(PQerrorMessage(connection_.get()));
-        else if (state == "42883") // the function is not in its catalog, or not in its library
+        else if (state == "42883") // the function is not in its catalog
             answer.error =
-                Refusal("it runs a release of pg_ha before 1.2, or has not replayed the extension's update", "",
-                        "Update pg_ha on every member and restart them with \"pg_hactl restart --rolling\".",
-                        ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+                Refusal("it has not replayed the creation or the update of the extension", "",
+                        "Try again when that member has caught up.", ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
         else
             answer.error =
                 Refusal(field(PG_DIAG_MESSAGE_PRIMARY), field(PG_DIAG_MESSAGE_DETAIL), field(PG_DIAG_MESSAGE_HINT),

@@ -189,7 +189,7 @@ std::string drift_of(const MemberRow &member, const ConfigStatus &own, int64 new
     if (!member.self && member.resources[Resource::config_drift] == 1)
         return name + " has configuration drift";
     if (std::isnan(version))
-        return name + " reports no configuration version (pg_ha before 1.2?)";
+        return name + " reports no configuration version";
     // Only a server that has the newest version knows how long ago that came.
     const auto delay_ns = static_cast<uint64>(std::fmax(member.resources[Resource::apply_delay], 0) * second_ns);
     const bool just_changed =

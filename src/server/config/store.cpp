@@ -29,7 +29,7 @@ namespace {
 
 constexpr int64 versions_kept = 1000;
 
-// Begins the column of settings if the version has undo_protocol. Release 1.2 skips that line as a comment.
+// Begins the column of settings if the version has undo_protocol.
 constexpr std::string_view undo_comment = "#undo ";
 
 enum StoreColumn {
@@ -175,7 +175,7 @@ void require_home_database() {
     guarded([&name] { name = get_database_name(MyDatabaseId); });
     if (name == nullptr || strcmp(name, home_database) != 0)
         throw Refusal("the cluster's configuration is in the database \"postgres\"", "",
-                      "Connect to that database. It needs the extension pg_ha, at version 1.2 or later.",
+                      "Connect to that database. It needs the extension pg_ha.",
                       ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
 }
 

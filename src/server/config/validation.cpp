@@ -292,7 +292,7 @@ Fields settings_needing_restart(const Content &before, const Content &content) {
     Names needed(own.begin(), own.end());
     const std::string request = pack({pack_proposal({content, {}}), pack(names)});
     for (const Answer &answer : ask_members(others, "restarts", request, confirm_timeout_s))
-        for (const std::string &name : answer.error ? names : unpack(answer.text)) // release 1.2 raises an error
+        for (const std::string &name : answer.error ? names : unpack(answer.text))
             needed.insert(name);
     return {needed.begin(), needed.end()};
 }

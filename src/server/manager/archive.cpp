@@ -55,8 +55,8 @@ namespace {
 
 constexpr uint64 second_ns = UINT64CONST(1000000000);
 constexpr uint64 last_word_patience_ns = 10 * second_ns;
-// A standby that has listened for so long and heard nothing of the archive follows a primary of an earlier version.  One that
-// was just promoted says nothing before it has heard the last word.
+// A standby that has listened for so long and heard nothing of the archive stops waiting for the primary to report it.  A primary
+// that was just promoted says nothing before it has heard the last word.
 constexpr uint64 listened_ns = last_word_patience_ns + 5 * second_ns;
 constexpr char untold_slot[] = "pg_ha_archive_untold"; // of a standby that does not know yet what the archive lacks
 constexpr uint64 refused_pause_ns = 60 * second_ns, refused_pause_max_ns = 600 * second_ns;
@@ -277,8 +277,8 @@ void mark_earlier_wal(std::vector<Segment> &segments) {
 
 // What is owed at the least, by a server that was promoted before anybody could tell it more: all that it has.
 Lsn owed_unheard() {
-    const bool earlier_version = debt.heard - debt.since >= listened_ns;
-    return debt.standby && !earlier_version ? static_cast<Lsn>(1) : Lsn::none;
+    const bool primary_was_silent = debt.heard - debt.since >= listened_ns;
+    return debt.standby && !primary_was_silent ? static_cast<Lsn>(1) : Lsn::none;
 }
 
 // The marks in a copy are those of a backup, and while there is a debt they are a standby's.
@@ -386,7 +386,7 @@ ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight 
     if (!standby && debt.from != Lsn::none)
         settle(snapshot, sight, segments, report);
     if (!standby && debt.from == Lsn::none) {
-        if (std::exchange(debt.standby, false)) // nobody has said anything: a primary of an earlier version
+        if (std::exchange(debt.standby, false)) // no primary has reported on the archive
             forget_archived();
         mark_earlier_wal(segments);
         pass_over_refused(segments, sight.own.timeline, report);

@@ -56,7 +56,7 @@ void SwitchoverRelay::await_answer(Driver &driver, Instant now) {
         refusal = "";
     if (!refusal && now < message_until_)
         return;
-    const std::string text = refusal.value_or("the primary does not answer, or runs a release before 1.3");
+    const std::string text = refusal.value_or("the primary does not answer");
     answer_request(std::exchange(request_, 0), text.empty() ? Said::begun : Said::refused, "", text.c_str());
     message_until_ = now;
 }

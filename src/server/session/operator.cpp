@@ -98,7 +98,6 @@ void delay_restart_for_answer() {
 // The winner limits this wait: it resigns if its promotion is refused or makes no progress.
 void require_promotion(const pg_ha::Snapshot *after) {
     const char *winner = pstrdup(after->primary_name);
-    // A router before release 1.5 drops this connection when the winner opens, and would deliver no later answer.
     if (caller_is_routed()) {
         ereport(NOTICE, (errmsg("%s was elected, but a routed session cannot wait for its promotion", winner),
                          errhint("SELECT * FROM ha_primary() shows the outcome.")));

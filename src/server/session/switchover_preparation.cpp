@@ -228,13 +228,12 @@ bool checkpoint_before_switchover(const char *successor) {
     const MemberRow *before = successor_to_prepare(look_at_snapshot(), successor);
     if (before == nullptr)
         return false;
-    const bool takes_requests = before->checkpoint_redo != InvalidXLogRecPtr; // since release 1.5
-    if (checkpoint_is_cheap(takes_requests ? before->checkpoint_redo : checkpoint_redo()))
+    if (checkpoint_is_cheap(before->checkpoint_redo))
         return false;
     const XLogRecPtr start = GetXLogInsertRecPtr();
     RequestCheckpoint(CHECKPOINT_FAST | CHECKPOINT_FORCE);
     const auto has_checkpoint = [start](const MemberRow &) { return checkpoint_redo() >= start; };
-    if (!wait_in_preparation(successor, "a checkpoint", checkpoint_wait_ms, has_checkpoint) || !takes_requests)
+    if (!wait_in_preparation(successor, "a checkpoint", checkpoint_wait_ms, has_checkpoint))
         return false;
     const XLogRecPtr record = shared_control_file()->checkPoint;
     const auto has_replayed = [record](const MemberRow &member) { return member.replayed_lsn > record; };

@@ -52,9 +52,9 @@ const char *describe_obstacle(CarryObstacle obstacle) {
     case CarryObstacle::request:
         return "it is running a request that cannot be repeated";
     case CarryObstacle::session_state:
-        return "its session cannot move, or uses the read port or a router of release 1.3 or earlier";
+        return "its session cannot move, or uses the read port";
     case CarryObstacle::cluster:
-        return "a standby runs release 1.3 or earlier, or pg_ha.drain_timeout or pg_ha.reclaim_timeout is 0";
+        return "pg_ha.drain_timeout or pg_ha.reclaim_timeout is 0, or a standby does not reserve locks";
     }
     return "";
 }

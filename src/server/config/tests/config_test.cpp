@@ -159,7 +159,6 @@ TEST(ConfigRules, OnlyTurningThemOffEndsBackups) {
     after["archive_command"] = "push /srv/id1"; // "backup setup --off" and "leave" would keep this command
     EXPECT_THROW(check_backups_continue(before, after), Refusal);
     EXPECT_NO_THROW(check_backups_continue(before, with_backups("id2")));
-    // Releases 1.2 and 1.3 send this text too.
     EXPECT_NO_THROW(check_backups_continue(before, {{"archive_command", ": pg_ha backups are off"}}));
 }
 
