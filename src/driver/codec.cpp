@@ -89,8 +89,6 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_archived_lsn(raw(own.archived.lsn));
     out.set_slots_known(own.slots.has_value());
     out.set_http_port(own.http_port);
-    if (own.requirements)
-        out.set_requirements(*own.requirements);
     // Unknown values at the end take no space.
     const auto &codes = own.resources.codes;
     out.mutable_resources()->Add(codes.begin(), std::find_if(codes.rbegin(), codes.rend(), std::identity()).base());
@@ -154,8 +152,6 @@ bool get(const wire::Outside &in, Outside &out) {
         return false;
     out.archived = {static_cast<Timeline>(in.archived_timeline()), static_cast<Lsn>(in.archived_lsn())};
     out.http_port = static_cast<std::uint16_t>(in.http_port());
-    if (in.has_requirements() && in.requirements().size() <= requirements_bytes_max)
-        out.requirements = in.requirements();
     // ResourceReport treats a code outside its range as unknown, so a bad measurement costs no heartbeat.
     std::copy_n(in.resources().begin(), std::min<std::size_t>(in.resources().size(), resource_count), out.resources.codes.begin());
     out.resources.age_s = in.resources_age_s();

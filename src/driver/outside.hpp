@@ -13,8 +13,6 @@
 
 namespace pg_ha {
 
-inline constexpr std::size_t requirements_bytes_max = 2047;
-
 // What has become of a member's trial of one requirement (server/probes/schema_comparison.hpp).
 struct SchemaResult {
     std::uint32_t key;
@@ -101,9 +99,6 @@ struct Outside {
     std::optional<std::vector<OuterSlot>> slots; // of a member that writes; nothing: not known
     std::uint16_t http_port = 0;                 // 0: it has none
 
-    // Primary only, for standbys of release 1.5: the extensions and locales that its databases use and its host has.
-    std::optional<std::string> requirements{};
-
     ResourceReport resources{};
 
     // The requests that superusers have authorized on this member (server/session/requests.cpp).
@@ -120,13 +115,13 @@ struct Outside {
     std::string failed_role{};
     std::string failed_database{};
 
-    // Where the recovery of this member would begin. A release before 1.5 sends none.
+    // Where the recovery of this member would begin.
     Lsn checkpoint_redo = Lsn::none;
 
     // Primary only: the standby that shall prepare for a switchover (server/session/switchover_preparation.hpp).
     NodeId successor = NodeId::none;
 
-    // Its failed requirements, and those that have failed elsewhere and pass here. A release before 1.6 sends nothing.
+    // Its failed requirements, and those that have failed elsewhere and pass here.
     std::optional<std::vector<SchemaResult>> schema{};
 
     SharedSlots logical_slots{};

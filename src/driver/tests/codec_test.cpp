@@ -439,11 +439,6 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
     EXPECT_EQ(heard(told), told);
     EXPECT_EQ(heard({}), (Outside{told.archived, std::nullopt})) << "what is in the archive stays there";
     EXPECT_EQ(heard({{}, std::vector<OuterSlot>{}}).slots, std::vector<OuterSlot>{}) << "none is not unknown";
-    for (const std::size_t size : {std::size_t{0}, requirements_bytes_max, requirements_bytes_max + 1}) {
-        Outside needs;
-        needs.requirements = std::string(size, 'e');
-        EXPECT_EQ(heard(needs).requirements, size <= requirements_bytes_max ? needs.requirements : std::nullopt);
-    }
     for (const std::size_t count : {std::size_t{0}, schema_results_max, schema_results_max + 1}) {
         Outside tried;
         tried.schema.emplace(count, SchemaResult{0xF0000001, outcome_unfinished});

@@ -116,7 +116,7 @@ void Prober::compare_schema(const Status &status) {
     }
     schema_.hear_voters(std::move(voters));
     if (RecoveryInProgress())
-        schema_.hear_primary(outside_board().said_by(status.primary), others, boot_now_ns());
+        schema_.hear_primary(outside_board().said_by(status.primary), boot_now_ns());
     else
         schema_.hear_standbys(others, boot_now_ns());
     schema_.update_agreed(RecoveryInProgress());

@@ -13,7 +13,6 @@
 
 namespace pg_ha {
 
-// Releases up to 1.5 send and check the first four kinds, without functions.
 enum class Requirement : char {
     extension = 'e',     // name
     library = 'l',       // pg_proc.probin, and for one of its functions the symbol

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "schema_comparison.hpp"
 
-#include "requirements.hpp"
+#include <algorithm>
 
 namespace pg_ha {
 
 namespace {
-
-// The outcome for each name in the list of a primary of release 1.5, which tests only that files exist.
-constexpr std::uint32_t outcome_installed = UINT32_MAX;
 
 // The primary's answer for a requirement that it has not tried, such as one that a standby's catalogs still have.
 constexpr std::uint32_t outcome_unlisted = UINT32_MAX - 1;
@@ -28,8 +25,6 @@ bool is_of_sort_order(const SchemaFailure &failure) {
 
 // A library that needs a transaction ends every trial that gets as far as loading it. That is no worse than an error.
 bool differs_from_primary(const SchemaFailure &own, std::uint32_t theirs) {
-    if (theirs == outcome_installed)
-        return is_missing_software(static_cast<Defect>(own.finding.defect));
     if (!is_failure(theirs))
         return theirs == outcome_passed;
     return theirs != own.result.outcome && own.result.outcome != outcome_unfinished;
@@ -43,34 +38,15 @@ void SchemaComparison::hear(std::set<SchemaResult> results, std::uint64_t now_ns
     heard_ = std::move(results);
 }
 
-// An older primary tries no collation, so during an update the standbys compare those with each other.
-bool SchemaComparison::needs_from_standby(const SchemaResult &theirs) const {
-    for (const SchemaFailure &own : failures_)
-        if (own.result.key == theirs.key)
-            return is_of_sort_order(own);
-    return is_failure(theirs.outcome);
-}
-
-void SchemaComparison::hear_primary(const Outside &primary, const std::vector<Outside> &others, std::uint64_t now_ns) {
-    std::set<SchemaResult> results;
-    if (primary.schema) {
-        results.insert(primary.schema->begin(), primary.schema->end());
-        // Until a new primary has answered, its predecessor's answer stays.
-        for (const SchemaFailure &own : failures_)
-            if (const auto old = std::ranges::find(heard_, own.result.key, &SchemaResult::key);
-                old != heard_.end() && std::ranges::count(results, old->key, &SchemaResult::key) == 0)
-                results.insert(*old);
-    } else if (primary.requirements) {
-        for (const std::string &line : lines_of(*primary.requirements))
-            results.insert({key_of(line), outcome_installed});
-        for (const Outside &other : others)
-            for (const SchemaResult &theirs : other.schema.value_or(std::vector<SchemaResult>{}))
-                if (needs_from_standby(theirs))
-                    results.insert(theirs);
-    } else {
+void SchemaComparison::hear_primary(const Outside &primary, std::uint64_t now_ns) {
+    if (!primary.schema)
         return;
-    }
-    primary_is_older_ = !primary.schema;
+    std::set<SchemaResult> results(primary.schema->begin(), primary.schema->end());
+    // Until a new primary has answered, its predecessor's answer stays.
+    for (const SchemaFailure &own : failures_)
+        if (const auto old = std::ranges::find(heard_, own.result.key, &SchemaResult::key);
+            old != heard_.end() && std::ranges::count(results, old->key, &SchemaResult::key) == 0)
+            results.insert(*old);
     hear(std::move(results), now_ns);
 }
 
@@ -85,7 +61,6 @@ void SchemaComparison::hear_standbys(const std::vector<Outside> &standbys, std::
 void SchemaComparison::take_report(const SchemaReport &report) {
     failures_.assign(report.failures.begin(), report.failures.begin() + report.failure_count);
     passed_.assign(report.passed.begin(), report.passed.begin() + report.pass_count);
-    names_ = report.names.data();
     tried_ns_ = report.started_ns;
     if (report.started_ns > heard_ns_)
         confirmed_ = heard_;
@@ -95,9 +70,6 @@ bool SchemaComparison::has_compared(DefectSet ignored) const {
     const auto is_settled = [&](const SchemaFailure &own) {
         if ((ignored & bit_of(static_cast<Defect>(own.finding.defect))) != 0)
             return true;
-        // An older primary sends its list unasked, and answers nothing else.
-        if (primary_is_older_ && !is_of_sort_order(own))
-            return heard_ == confirmed_;
         return std::ranges::count(confirmed_, own.result.key, &SchemaResult::key) > 0;
     };
     return tried_ns_ != 0 && std::ranges::all_of(failures_, is_settled);
@@ -154,8 +126,6 @@ std::vector<Finding> SchemaComparison::findings(bool standby) const {
 }
 
 void SchemaComparison::tell(Outside &own, bool standby) const {
-    if (!standby)
-        own.requirements = names_;
     std::vector<SchemaResult> &results = own.schema.emplace();
     for (const SchemaFailure &failure : failures_)
         results.push_back(failure.result);

@@ -19,7 +19,7 @@ inline constexpr Duration trial_interval = std::chrono::seconds(10);
 class SchemaComparison {
 public:
     // Without a call, the last primary's results count, since they matter most in an election.
-    void hear_primary(const Outside &primary, const std::vector<Outside> &others, std::uint64_t now_ns);
+    void hear_primary(const Outside &primary, std::uint64_t now_ns);
     void hear_standbys(const std::vector<Outside> &standbys, std::uint64_t now_ns);
     // What the other voting servers have said, while this standby knows no primary. Otherwise nothing.
     void hear_voters(std::optional<std::vector<Outside>> voters) { voters_ = std::move(voters); }
@@ -41,17 +41,14 @@ public:
 
 private:
     void hear(std::set<SchemaResult> results, std::uint64_t now_ns);
-    bool needs_from_standby(const SchemaResult &theirs) const;
     bool may_sort_differently(const SchemaFailure &own) const;
 
     std::optional<std::vector<Outside>> voters_;
     std::vector<SchemaFailure> failures_;
     std::vector<std::uint32_t> passed_;
-    std::optional<std::string> names_;
     std::set<SchemaResult> heard_, confirmed_, agreed_;
     std::uint64_t heard_ns_ = 0;
     std::uint64_t tried_ns_ = 0;
-    bool primary_is_older_ = false; // of release 1.5 or earlier
 };
 
 } // namespace pg_ha

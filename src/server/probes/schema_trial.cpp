@@ -55,7 +55,6 @@ constexpr bool built_with_icu = false;
 struct TrialProgress {
     std::atomic<std::size_t> next; // the line that is tried now
     bool is_trying;
-    std::size_t names_length;
     SchemaReport report;
 };
 
@@ -175,8 +174,6 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
     if (tried.outcome == outcome_passed) {
         if (report.pass_count < report.passed.size())
             report.passed[report.pass_count++] = key_of(line);
-        if (strchr("elci", line.front()) != nullptr && line.find('\t') == std::string::npos)
-            progress.names_length = append_line(report.names, progress.names_length, line);
         return;
     }
     const bool lacks_resources =

@@ -19,9 +19,6 @@ struct SchemaReport {
     std::size_t pass_count, failure_count;
     std::array<std::uint32_t, 8192> passed; // sorted keys
     std::array<SchemaFailure, schema_results_max / 2> failures;
-
-    // The passed requirements that a standby of release 1.5 can check, as a terminated string.
-    std::array<char, requirements_bytes_max + 1> names;
 };
 
 } // namespace pg_ha

@@ -19,7 +19,6 @@ struct TryingMember {
         report->started_ns = ++now;
         if (outcome == outcome_passed) {
             report->passed[report->pass_count++] = key_of(library_line);
-            append_line(report->names, 0, library_line);
         } else {
             report->failures[report->failure_count++] = {{key_of(library_line), outcome},
                                                          {static_cast<std::uint8_t>(defect), "fails"}};
@@ -33,7 +32,7 @@ struct TryingMember {
     }
     void hear(const Outside &other) {
         if (standby)
-            comparison.hear_primary(other, {}, ++now);
+            comparison.hear_primary(other, ++now);
         else
             comparison.hear_standbys({other}, ++now);
     }
@@ -123,27 +122,6 @@ TEST(SchemaComparison, ADefectEndsWhenThePrimaryHasDroppedTheObject) {
     }
 }
 
-TEST(SchemaComparison, AnOlderPrimaryProvesOnlyThatItHasTheFilesOnItsList) {
-    TryingMember primary{.standby = false};
-    primary.try_library();
-    Outside older;
-    older.requirements = primary.word().requirements;
-    ASSERT_EQ(older.requirements, "l$libdir/hstore\n");
-
-    TryingMember lacking{.outcome = 7}, failing{.outcome = 7, .defect = Defect::schema_fails};
-    for (TryingMember *standby : {&lacking, &failing}) {
-        standby->hear(older);
-        standby->try_library();
-    }
-    EXPECT_EQ(lacking.defects(), std::vector{Defect::missing_extension});
-    EXPECT_TRUE(failing.defects().empty());
-
-    older.requirements = "";
-    lacking.hear(older);
-    lacking.try_library();
-    EXPECT_TRUE(lacking.defects().empty());
-}
-
 TEST(SchemaComparison, AStandbyIsUncheckedUntilEachFailureHasAnAnswer) {
     TryingMember primary{.standby = false}, passing, failing{.outcome = 7};
     EXPECT_FALSE(passing.comparison.has_compared(0));
@@ -154,24 +132,6 @@ TEST(SchemaComparison, AStandbyIsUncheckedUntilEachFailureHasAnAnswer) {
     EXPECT_TRUE(failing.comparison.has_compared(bit_of(failing.defect)));
     settle_trials(primary, failing);
     EXPECT_TRUE(failing.comparison.has_compared(0));
-}
-
-TEST(SchemaComparison, UnderAnOlderPrimaryTheStandbysCompareOnlyTheirCollations) {
-    Outside older;
-    older.requirements = "";
-    for (const Defect defect : {Defect::collation_differs, Defect::missing_extension})
-        for (const std::uint32_t others_outcome : {outcome_passed, 7U}) {
-            TryingMember standby{.outcome = 7, .defect = defect}, other{.outcome = others_outcome, .defect = defect};
-            for (int round = 0; round < 3; round++)
-                for (const auto &[one, heard] : {std::pair{&standby, &other}, {&other, &standby}}) {
-                    one->comparison.hear_primary(older, {heard->word()}, ++one->now);
-                    one->try_library();
-                }
-            const bool differs = defect == Defect::collation_differs && others_outcome == outcome_passed;
-            EXPECT_EQ(standby.defects().size(), differs ? 1U : 0U);
-            EXPECT_TRUE(other.defects().empty());
-            EXPECT_TRUE(standby.comparison.has_compared(0) && other.comparison.has_compared(0));
-        }
 }
 
 TEST(SchemaComparison, WithoutAPrimaryAnotherSortOrderIsADefectUnlessAllVotersHaveIt) {
