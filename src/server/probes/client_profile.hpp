@@ -6,6 +6,10 @@
 
 #include "shared/readiness_report.hpp"
 
+#include <algorithm>
+#include <optional>
+#include <string_view>
+
 namespace pg_ha {
 
 // The positions are part of the wire format, so new entries go at the end.
@@ -49,5 +53,16 @@ inline constexpr std::array client_profile_entries = {
     "sync_replication_slots",
 };
 static_assert(client_profile_entries.size() <= std::tuple_size_v<ClientProfile>);
+
+// Returns nothing for a name that is not compared. Its position stays 0, which no release counts as a difference.
+inline std::optional<std::size_t> profile_position(std::string_view name) {
+    // pg_ha turns it off, but a member of release 1.6 needs it on. pg_ha.ignored_checks may still name it.
+    if (name == "sync_replication_slots")
+        return std::nullopt;
+    const auto *entry = std::ranges::find(client_profile_entries, name);
+    if (entry == client_profile_entries.end())
+        return std::nullopt;
+    return entry - client_profile_entries.begin();
+}
 
 } // namespace pg_ha

@@ -29,9 +29,8 @@ enum HbaColumn { hba_line, hba_type, hba_match, hba_method, hba_roles, hba_is_fo
 
 void put_entry(Round &round, const std::string &name, const std::string &text) {
     const ConfigDigest digest = config::digest_of(text);
-    for (std::size_t i = 0; i < client_profile_entries.size(); i++)
-        if (name == client_profile_entries[i] && !is_ignored(name))
-            round.report.profile[i] = static_cast<std::uint16_t>(std::max(digest[0] << 8 | digest[1], 1));
+    if (const auto position = profile_position(name); position && !is_ignored(name))
+        round.report.profile[*position] = static_cast<std::uint16_t>(std::max(digest[0] << 8 | digest[1], 1));
 }
 
 std::string text_of(const config::Names &items) { return config::pack({items.begin(), items.end()}); }
@@ -133,7 +132,7 @@ void profile_settings(Round &round) {
     for (const config_generic *setting : settings) {
         const std::string name = setting->name;
         const bool is_custom = (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
-        if (!is_custom && std::count(client_profile_entries.begin(), client_profile_entries.end(), name) == 0)
+        if (!is_custom && !profile_position(name))
             continue;
         // profile_tls() compares what these files contain.
         if (!is_custom && name.starts_with("ssl_") && name.ends_with("_file"))

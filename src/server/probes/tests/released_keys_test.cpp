@@ -2,6 +2,7 @@
 //
 // Members of different releases compare their schema results by key and outcome, so the numbers of release 1.6 must
 // stay as they are. The heartbeats in test/releases/1.6 have some of these keys.
+#include "probes/client_profile.hpp"
 #include "probes/requirements.hpp"
 #include "probes/schema_comparison.hpp"
 
@@ -51,6 +52,14 @@ TEST(SchemaResultsOf1_6, APrimaryAnswersWithTheSameOutcomes) {
     const std::vector<SchemaResult> results = answer.schema.value_or(std::vector<SchemaResult>{});
     EXPECT_EQ(std::set(results.begin(), results.end()),
               (std::set<SchemaResult>{{passed_key, 0}, {unlisted_key, 0xfffffffe}}));
+}
+
+TEST(ClientProfileOf1_6, KeepsItsPositionsAndLeavesSlotSynchronizationOut) {
+    EXPECT_EQ(profile_position("pg_hba.conf"), 0U);
+    EXPECT_EQ(profile_position("ssl_crl_file"), 35U);
+    EXPECT_STREQ(client_profile_entries.at(36), "sync_replication_slots") << "no other setting may take that position";
+    EXPECT_FALSE(profile_position("sync_replication_slots"));
+    EXPECT_FALSE(profile_position("work_mem"));
 }
 
 } // namespace
