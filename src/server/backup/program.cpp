@@ -2,20 +2,17 @@
 #include "program.hpp"
 
 #include "config/server.hpp"
+#include "shared/child.hpp"
 
 extern "C" {
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
-#include "storage/fd.h"
 #include "utils/varlena.h"
 }
 
 #include <csignal>
-#include <fcntl.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <system_error>
-#include <unistd.h>
 
 namespace pg_ha::backup {
 
@@ -23,13 +20,6 @@ namespace {
 
 constexpr uint64 cleanup_timeout_ns = 60 * config::second_ns;
 constexpr double measuring_interval_max_s = 60;
-constexpr int cannot_execute = 127;
-
-// pg_hactl is installed beside postgres.
-std::string program_path() {
-    const std::string postgres = my_exec_path;
-    return postgres.substr(0, postgres.rfind('/') + 1) + "pg_hactl";
-}
 
 // Empty if the server has no Unix socket.
 std::string first_socket_directory() {
@@ -47,61 +37,19 @@ std::string first_socket_directory() {
 }
 
 // The server's own environment may name another server, and the child must reach this one.
-std::vector<std::string> child_environment() {
+pid_t start_pg_hactl(const Arguments &words) {
     const std::string socket = first_socket_directory();
-    std::vector<std::string> variables = {"PGHOST=" + (socket.empty() ? "localhost" : socket),
-                                          "PGPORT=" + std::to_string(PostPortNumber), "PGDATABASE=postgres"};
-    for (char **entry = environ; *entry != nullptr; entry++) {
-        const std::string_view variable = *entry, name = variable.substr(0, variable.find('='));
-        if (name != "PGHOST" && name != "PGHOSTADDR" && name != "PGPORT" && name != "PGDATABASE" && name != "PGSERVICE")
-            variables.emplace_back(variable);
-    }
-    return variables;
-}
-
-std::vector<char *> pointers_to(std::vector<std::string> &texts) {
-    std::vector<char *> pointers(texts.size() + 1);
-    for (std::size_t i = 0; i < texts.size(); i++)
-        pointers[i] = texts[i].data();
-    return pointers;
-}
-
-// All signals are blocked on entry. The postmaster signals the worker's whole process group, for example at a reload,
-// so the child leaves that group and discards what is pending. Only SIGTERM is kept.
-[[noreturn]] void become_program(char *const *arguments, char *const *environment, pid_t worker) {
-    if (setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || getppid() != worker || chdir("/") != 0)
-        _exit(cannot_execute);
-    for (int number = 1; number < NSIG; number++) {
-        if (number != SIGTERM)
-            (void)signal(number, SIG_IGN);
-        (void)signal(number, SIG_DFL);
-    }
-    (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
-    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
-    for (int descriptor = STDERR_FILENO + 1; descriptor < 2 * max_files_per_process; descriptor++)
-        close(descriptor);
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, nullptr);
-    execve(arguments[0], arguments, environment);
-    _exit(cannot_execute);
-}
-
-pid_t start_program(const Arguments &words) {
-    std::vector<std::string> command = {program_path(), "backup"}, variables = child_environment();
-    command.insert(command.end(), words.begin(), words.end());
-    const std::vector<char *> arguments = pointers_to(command), environment = pointers_to(variables);
-    const pid_t worker = getpid();
-    sigset_t all, before;
-    sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, &before);
-    const pid_t child = fork();
-    if (child == 0)
-        become_program(arguments.data(), environment.data(), worker);
-    const int error = errno;
-    sigprocmask(SIG_SETMASK, &before, nullptr);
+    Launch launch = {.arguments = {installed_program("pg_hactl"), "backup"},
+                     .variables = {"PGHOST=" + (socket.empty() ? "localhost" : socket),
+                                   "PGPORT=" + std::to_string(PostPortNumber), "PGDATABASE=postgres", "PGHOSTADDR",
+                                   "PGSERVICE"},
+                     .has_own_session = true,
+                     .death_signal = SIGTERM,
+                     .directory = "/"};
+    launch.arguments.insert(launch.arguments.end(), words.begin(), words.end());
+    const pid_t child = start_program(launch);
     if (child < 0)
-        throw std::system_error(error, std::generic_category(), "could not start pg_hactl");
+        throw std::system_error(errno, std::generic_category(), "could not start pg_hactl");
     return child;
 }
 
@@ -126,7 +74,7 @@ Arguments arguments_to_record(Which which, const Run &failure) {
 }
 
 Program::Program(const Arguments &words)
-    : pid_(start_program(words)), meter_(pid_, DataDir), measured_ns_(boot_now_ns()), progressed_ns_(measured_ns_) {}
+    : pid_(start_pg_hactl(words)), meter_(pid_, DataDir), measured_ns_(boot_now_ns()), progressed_ns_(measured_ns_) {}
 
 bool Program::hangs(double timeout_s) {
     if (timeout_s == 0 || seconds_after(measured_ns_) < std::min(timeout_s / 4, measuring_interval_max_s))
@@ -153,7 +101,7 @@ std::optional<Ending> Program::result() const {
     if (WIFSIGNALED(status))
         return Ending{"pg_hactl was terminated by signal " + std::to_string(WTERMSIG(status)), true};
     if (WEXITSTATUS(status) == cannot_execute)
-        return Ending{"could not execute " + program_path()};
+        return Ending{"could not execute " + installed_program("pg_hactl")};
     return Ending{WEXITSTATUS(status) == 0 ? "" : "pg_hactl exited with status " + std::to_string(WEXITSTATUS(status))};
 }
 

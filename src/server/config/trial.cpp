@@ -7,6 +7,7 @@
 #include "routing/router_key.hpp"
 #include "rules.hpp"
 #include "server.hpp"
+#include "shared/child.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
@@ -25,7 +26,6 @@ extern "C" {
 #include <fcntl.h>
 #include <filesystem>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -189,26 +189,18 @@ public:
 private:
     std::string path(const char *name) const { return directory_ + "/" + name; }
 
-    void start(Fields &arguments, const char *mode) {
-        std::vector<char *> pointers;
-        for (std::string &argument : arguments)
-            pointers.push_back(argument.data());
-        pointers.push_back(nullptr);
-        const std::string output = path("output"), errors = path("errors");
-        child_ = fork();
+    void start(const Fields &arguments, const std::string &mode) {
+        const Fd output(creat(path("output").c_str(), 0600)), errors(creat(path("errors").c_str(), 0600));
+        if (output.get() < 0 || errors.get() < 0)
+            fail("create a file in", directory_);
+        child_ = start_program({.arguments = arguments,
+                                .variables = {trial_variable + ("=" + mode)},
+                                .has_own_session = true,
+                                .death_signal = SIGKILL,
+                                .output = output.get(),
+                                .errors = errors.get()});
         if (child_ < 0)
             fail("start program", my_exec_path);
-        if (child_ > 0)
-            return;
-        setsid();
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
-        if (dup2(open("/dev/null", O_RDONLY), STDIN_FILENO) >= 0 &&
-            dup2(creat(output.c_str(), 0600), STDOUT_FILENO) >= 0 &&
-            dup2(creat(errors.c_str(), 0600), STDERR_FILENO) >= 0 && setenv(trial_variable, mode, 1) == 0) {
-            close_range(3, ~0U, 0);
-            execv(my_exec_path, pointers.data());
-        }
-        _exit(127);
     }
 
     std::string directory_;

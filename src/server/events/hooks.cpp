@@ -103,8 +103,7 @@ pid_t start_command(const ServerEvent &event, const std::string &id, bool) {
     set("PG_HA_PRIMARY_NOW", now.primary_name);
     set("PG_HA_PRIMARY_HOST", now.primary_host);
     set("PG_HA_PRIMARY_PORT", now.primary_port == 0 ? "" : std::to_string(now.primary_port));
-    std::string command = guc_hook_command;
-    return run_shell(command.data());
+    return run_shell(guc_hook_command);
 }
 
 Receiver hook = {"pg_ha.hook_command", &guc_hook_command, ".told", [](const ServerEvent &) { return true; }, command_must_wait, start_command};

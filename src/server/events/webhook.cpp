@@ -6,27 +6,14 @@
 #include "webhook.hpp"
 
 #include "core/tags.hpp"
+#include "shared/child.hpp"
 #include "shared/guc.hpp"
 #include "shared/shell.hpp"
-
-extern "C" {
-#include "miscadmin.h"
-}
 
 #include <sys/mman.h>
 #include <unistd.h>
 
 namespace pg_ha {
-
-namespace {
-
-// It is installed beside postgres.
-std::string webhook_program() {
-    const std::string postgres = my_exec_path;
-    return postgres.substr(0, postgres.rfind('/') + 1) + "pg_ha_webhook";
-}
-
-} // namespace
 
 bool webhook_wants(const ServerEvent &event) { return guc_webhook_events == webhook_events_all || matters_to_people(event); }
 
@@ -37,9 +24,9 @@ pid_t start_webhook(const ServerEvent &event, const std::string &id, bool first)
     const int file = ::memfd_create("pg_ha webhook", 0); // the shell inherits it
     if (file < 0)
         return 0;
-    std::string command = "exec \"$PG_HA_PROGRAM\" " + std::string(first ? "" : "--quiet ") + "</dev/fd/" + std::to_string(file);
+    const std::string command = "exec \"$PG_HA_PROGRAM\" " + std::string(first ? "" : "--quiet ") + "</dev/fd/" + std::to_string(file);
     const bool kept = ::write(file, input.data(), input.size()) == static_cast<ssize_t>(input.size());
-    const pid_t pid = kept ? run_shell(command.data(), {"PG_HA_PROGRAM=" + webhook_program()}) : 0;
+    const pid_t pid = kept ? run_shell(command, {"PG_HA_PROGRAM=" + installed_program("pg_ha_webhook")}) : 0;
     ::close(file);
     return pid;
 }

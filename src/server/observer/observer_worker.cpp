@@ -72,8 +72,7 @@ ServerSample look_at_server(uint64 life) {
     return sample;
 }
 
-[[noreturn]] void run_child(int samples, const ClusterSecret &secret, pid_t worker) {
-    forget_parent(worker);
+[[noreturn]] void run_child(int samples, const ClusterSecret &secret) {
     MyProc = nullptr;
     dsm_detach_all();
     PGSharedMemoryDetach();
@@ -88,15 +87,11 @@ void start_child() {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0)
         throw std::system_error(errno, std::generic_category(), "could not create a pipe");
-    sigset_t all, before;
-    sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, &before);
-    const pid_t self = getpid(), pid = fork();
+    const pid_t pid = fork_child();
     if (pid == 0) {
         close(ends[1]);
-        run_child(ends[0], secret, self);
+        run_child(ends[0], secret);
     }
-    sigprocmask(SIG_SETMASK, &before, nullptr);
     close(ends[0]);
     if (pid < 0) {
         close(ends[1]);

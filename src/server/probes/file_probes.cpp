@@ -92,8 +92,7 @@ std::vector<Finding> unpack_findings(const FileProbeExchange::Findings &packed) 
 }
 
 // It exits with status 0 in any case: a postmaster that has adopted it would take another status for a crash.
-[[noreturn]] void run_probe_child(FileProbeExchange &exchange, pid_t worker) {
-    forget_parent(worker);
+[[noreturn]] void run_probe_child(FileProbeExchange &exchange) {
     close_range(0, ~0U, 0);
     PGSharedMemoryDetach();
     init_ps_display("pg_ha probes");
@@ -108,10 +107,9 @@ FileProbes::FileProbes() {
     if (memory == MAP_FAILED)
         throw std::system_error(errno, std::generic_category(), "could not map memory");
     exchange_ = static_cast<FileProbeExchange *>(memory);
-    const pid_t worker = getpid();
-    child_ = fork();
+    child_ = fork_child();
     if (child_ == 0)
-        run_probe_child(*exchange_, worker);
+        run_probe_child(*exchange_);
     if (child_ < 0) {
         const int error = errno;
         munmap(exchange_, sizeof(FileProbeExchange));

@@ -190,8 +190,7 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
 
 // Each library gets a new process, because two may not tolerate each other. A crash leaves no core file, and the exit
 // status is 0: a postmaster that has adopted the process would take another status for a crash.
-[[noreturn]] void run_trial_child(TrialProgress &progress, const std::vector<std::string> &lines, pid_t scanner) {
-    forget_parent(scanner);
+[[noreturn]] void run_trial_child(TrialProgress &progress, const std::vector<std::string> &lines) {
     for (const int number : {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT})
         (void)signal(number, [](int) { _exit(0); });
     (void)run_cpp([&] {
@@ -258,9 +257,9 @@ void try_requirements() {
     (void)signal(SIGCHLD, [](int) { SetLatch(MyLatch); });
     while (progress.next < lines.size()) {
         const std::size_t first = progress.next;
-        const pid_t child = fork();
+        const pid_t child = fork_child();
         if (child == 0)
-            run_trial_child(progress, lines, MyProcPid);
+            run_trial_child(progress, lines);
         if (child < 0)
             throw std::system_error(errno, std::generic_category(), "could not fork");
         const bool has_exited = wait_for_trial_child(child, progress);

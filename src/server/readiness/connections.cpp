@@ -39,12 +39,10 @@ std::string run_with_timeout(const std::function<std::string()> &attempt) {
         return "";
     const Fd reader(ends[0]);
     const Fd writer(ends[1]);
-    const pid_t parent = getpid();
-    const pid_t child = fork();
+    const pid_t child = fork_child();
     if (child < 0)
         return "";
     if (child == 0) {
-        forget_parent(parent);
         (void)run_cpp([&] {
             const std::string result = attempt();
             (void)!write(writer.get(), result.c_str(), result.size() + 1);

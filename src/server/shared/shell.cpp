@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "shell.hpp"
 
+#include "child.hpp"
 #include "os/descriptor.hpp"
 
 extern "C" {
@@ -11,7 +12,6 @@ extern "C" {
 
 #include <algorithm>
 #include <csignal>
-#include <spawn.h>
 #include <stdexcept>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -27,20 +27,6 @@ constexpr int end_looks = 50;
 constexpr useconds_t end_look_us = 2000;
 constexpr long shell_poll_us = 5000;
 constexpr std::size_t shell_output_max = 4096;
-
-// Ours first, and what is left of the old ones.  Without setenv: another thread may be reading them.
-std::vector<char *> environment(const std::vector<std::string> &variables) {
-    std::vector<char *> all;
-    for (const std::string &variable : variables)
-        all.push_back(const_cast<char *>(variable.c_str())); // nobody writes there
-    for (char **old = environ; *old != nullptr; old++)
-        if (std::none_of(variables.begin(), variables.end(), [old](const std::string &ours) {
-                return std::string_view(*old).starts_with(std::string_view(ours).substr(0, ours.find('=') + 1));
-            }))
-            all.push_back(*old);
-    all.push_back(nullptr);
-    return all;
-}
 
 // The manager runs two at a time.
 volatile sig_atomic_t shells[2];
@@ -62,29 +48,13 @@ void end_shells_and_quit(int signal) {
 
 } // namespace
 
-pid_t run_shell(char *command, const std::vector<std::string> &variables, int output) {
-    char shell[] = "/bin/sh", option[] = "-c";
-    char *const arguments[] = {shell, option, command, nullptr};
-    sigset_t none, defaults;
-    sigemptyset(&none);
-    sigemptyset(&defaults);
-    sigaddset(&defaults, SIGINT);
-    sigaddset(&defaults, SIGPIPE);
-    posix_spawnattr_t attributes;
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-    posix_spawnattr_setsigmask(&attributes, &none);
-    posix_spawnattr_setsigdefault(&attributes, &defaults);
-    posix_spawn_file_actions_t files;
-    posix_spawn_file_actions_init(&files);
-    for (const int ours : {STDOUT_FILENO, STDERR_FILENO})
-        if (output >= 0)
-            posix_spawn_file_actions_adddup2(&files, output, ours);
-    pid_t pid = 0;
-    const int error = posix_spawn(&pid, shell, &files, &attributes, arguments, environment(variables).data());
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
-    return error == 0 ? pid : 0;
+pid_t run_shell(const std::string &command, const std::vector<std::string> &variables, int output) {
+    const pid_t pid = start_program({.arguments = {"/bin/sh", "-c", command},
+                                     .variables = variables,
+                                     .output = output >= 0 ? output : STDOUT_FILENO,
+                                     .errors = output >= 0 ? output : STDERR_FILENO,
+                                     .inherits = true});
+    return std::max(pid, 0);
 }
 
 // Who loses its parent by that becomes a child here, and is collected.  Where the postmaster is the first process of a
@@ -114,9 +84,9 @@ void end_shell_on_quit(pid_t pid) {
     shells[is_our_child(shells[0]) ? 1 : 0] = pid;
 }
 
-std::optional<ShellResult> run_shell_to_end(std::string command, const std::vector<std::string> &variables, std::chrono::seconds timeout) {
+std::optional<ShellResult> run_shell_to_end(const std::string &command, const std::vector<std::string> &variables, std::chrono::seconds timeout) {
     const Fd output(::memfd_create("pg_ha output", MFD_CLOEXEC));
-    const pid_t child = output.get() < 0 ? 0 : run_shell(command.data(), variables, output.get());
+    const pid_t child = output.get() < 0 ? 0 : run_shell(command, variables, output.get());
     if (child == 0)
         throw std::runtime_error("could not start a shell");
     end_shell_on_quit(child);

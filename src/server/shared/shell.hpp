@@ -13,7 +13,7 @@ namespace pg_ha {
 
 // In a process group of its own, with more variables (NAME=VALUE).  output: a descriptor for what it says; -1: the server log.
 // 0: it could not be started.
-pid_t run_shell(char *command, const std::vector<std::string> &variables = {}, int output = -1);
+pid_t run_shell(const std::string &command, const std::vector<std::string> &variables = {}, int output = -1);
 // All of its group, by force; before the worker exits at the latest.
 void end_shell(pid_t pid);
 // SIGQUIT ends a server process without its exit callbacks. This makes it end the shell's group first.
@@ -24,6 +24,6 @@ struct ShellResult {
     std::string output; // the first 4 kB of both streams
 };
 // Waits for the command. Nothing if the timeout, a cancel or a shutdown has ended it. Throws std::runtime_error.
-std::optional<ShellResult> run_shell_to_end(std::string command, const std::vector<std::string> &variables, std::chrono::seconds timeout);
+std::optional<ShellResult> run_shell_to_end(const std::string &command, const std::vector<std::string> &variables, std::chrono::seconds timeout);
 
 } // namespace pg_ha

@@ -17,7 +17,7 @@ namespace pg_ha {
 // -- postmaster
 // From _PG_init: locks the directory; may take its time, start this program anew, or end it.
 // A child of the postmaster runs `voter` during each rejoin.
-using RejoinVoter = void (*)(pid_t postmaster);
+using RejoinVoter = void (*)();
 void rejoin_at_start(RejoinVoter voter);
 void rejoin_register_callback(); // from shmem_startup_hook, in every cycle
 void rejoin_require_finished();  // before recovery: FATAL if the data directory must not be opened

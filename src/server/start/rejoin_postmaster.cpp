@@ -15,6 +15,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "net/notify.hpp"
 
+#include "shared/child.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
 #include "httpd/http_meanwhile.hpp"
@@ -31,7 +32,6 @@ extern "C" {
 
 #include <csignal>
 #include <fcntl.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -106,34 +106,6 @@ bool stop_is_pending() {
     return sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1 || sigismember(&pending, SIGQUIT) == 1;
 }
 
-void helper_path(char *path, size_t size) {
-    strlcpy(path, my_exec_path, size);
-    char *slash = strrchr(path, '/');
-    if (slash)
-        *slash = '\0';
-    strlcat(path, "/pg_ha_rejoin", size);
-}
-
-// In the child: nothing of the postmaster but its log, and a group of its own, so that it can be ended whole.
-[[noreturn]] void become_helper() {
-    char path[MAXPGPATH];
-    helper_path(path, sizeof(path));
-    setpgid(0, 0);
-    prctl(PR_SET_PDEATHSIG, SIGTERM);
-    for (int number = 1; number < NSIG; number++)
-        signal(number, SIG_DFL);
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, nullptr);
-    const int input = open("/dev/null", O_RDONLY);
-    if (input >= 0)
-        dup2(input, 0);
-    dup2(2, 1);
-    close_range(3, ~0U, 0);
-    execl(path, path, "--state-directory", state_directory(), static_cast<char *>(nullptr));
-    _exit(127);
-}
-
 // As the first process of a container the postmaster inherits what a killed helper leaves behind, and would take it
 // for a crashed backend.  Its own children have sessions of their own, so none of them is collected here.
 void collect_orphans() {
@@ -159,10 +131,9 @@ void end_helper(pid_t helper, int *status) {
 void keep_voter_running() {
     if (voter_pid > 0 && waitpid(voter_pid, nullptr, WNOHANG) == 0)
         return;
-    const pid_t postmaster = getpid();
-    voter_pid = fork();
+    voter_pid = fork_child();
     if (voter_pid == 0)
-        voter_main(postmaster);
+        voter_main();
     if (voter_pid < 0)
         ereport(LOG, (errmsg("pg_ha: could not fork the voter: %m")));
 }
@@ -192,14 +163,14 @@ void while_waiting(int polls) {
 int run_helper() {
     if (stop_is_pending())
         return stop_pending;
-    const pid_t helper = fork();
-    if (helper == 0)
-        become_helper();
+    pid_t helper = -1;
+    (void)run_cpp([&helper] {
+        helper = start_program({.arguments = {installed_program("pg_ha_rejoin"), "--state-directory", state_directory()}, .death_signal = SIGTERM});
+    });
     if (helper < 0) {
         ereport(LOG, (errmsg("pg_ha: could not fork: %m")));
         return rejoin_exit_failed;
     }
-    setpgid(helper, helper); // whoever of the two comes first
     int status = 0;
     for (int polls = 0; waitpid(helper, &status, WNOHANG) == 0; polls++) {
         while_waiting(polls);
