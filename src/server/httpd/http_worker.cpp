@@ -48,8 +48,8 @@ constexpr long restart_pause_us = 100000;
 
 // ---- the child -----------------------------------------------------------------------------------
 
-[[noreturn]] void run_child(HttpServer &server, pid_t worker) {
-    forget_parent(worker); // from then on serve_http() deals with SIGTERM
+// serve_http() deals with SIGTERM.
+[[noreturn]] void run_child(HttpServer &server) {
     const Failure failure = run_cpp([&server] {
         set_ps_display("answering"); // raises nothing
         make_shared_memory_read_only();
@@ -135,8 +135,7 @@ private:
     HttpView view_;
 };
 
-[[noreturn]] void answer_meanwhile(HttpServer &server, pid_t postmaster) {
-    forget_parent(postmaster);
+[[noreturn]] void answer_meanwhile(HttpServer &server) {
     close_range(3, ~0U, 0); // PostgreSQL's own port, for one
     const auto serve = [&server] {
         protect_sample_store();
@@ -174,13 +173,9 @@ void start_child(HttpWorker &worker) {
         if (worker.child != 0 || !worker.server.certificate)
             throw;
     } // else it goes on with the one that worked
-    sigset_t all, before;
-    sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, &before);
-    const pid_t self = getpid(), child = fork();
+    const pid_t child = fork_child();
     if (child == 0)
-        run_child(worker.server, self);
-    sigprocmask(SIG_SETMASK, &before, nullptr);
+        run_child(worker.server);
     if (child < 0)
         throw std::system_error(errno, std::generic_category(), "could not start the HTTP process");
     if (worker.child != 0)
@@ -225,10 +220,9 @@ pid_t http_start_meanwhile() {
     const Failure failure = run_cpp([&child] {
         HttpServer server;
         server.certificate = certificate(); // it may lie in the data directory
-        const pid_t postmaster = getpid();
-        child = fork();
+        child = fork_child();
         if (child == 0)
-            answer_meanwhile(server, postmaster);
+            answer_meanwhile(server);
     });
     if (failure.failed)
         ereport(LOG, (errmsg("pg_ha: HTTP: %s", failure.text)));

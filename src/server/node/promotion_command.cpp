@@ -73,8 +73,7 @@ bool PromotionCommand::run(Instant now) {
         return false;
     (void)fcntl(ends[1], F_SETFL, 0); // who writes may wait
     output_ = ends[0];
-    std::string command = guc_promotion_command;
-    pid_ = run_shell(command.data(), variables(term_, why_lost_), ends[1]);
+    pid_ = run_shell(guc_promotion_command, variables(term_, why_lost_), ends[1]);
     close(ends[1]);
     said_.clear();
     began_ = now;

@@ -15,7 +15,6 @@
 #include "identity.hpp"
 #include "machine.hpp"
 #include "net/disk_thread.hpp"
-#include "shared/child.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
 
@@ -97,8 +96,7 @@ void vote_during_rejoin() {
 
 } // namespace
 
-void rejoin_voter_main(pid_t postmaster) {
-    forget_parent(postmaster);
+void rejoin_voter_main() {
     closelog(); // syslog() would otherwise use its old descriptor
     close_range(3, ~0U, 0);
     emit_log_hook = nullptr;  // another library's hook may use shared memory
