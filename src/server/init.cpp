@@ -54,15 +54,10 @@ namespace pg_ha {
 namespace {
 
 void register_worker(const char *name, const char *function, int flags, BgWorkerStartTime start) {
-    BackgroundWorker worker;
-    memset(&worker, 0, sizeof(worker));
-    strlcpy(worker.bgw_name, name, BGW_MAXLEN);
-    strlcpy(worker.bgw_type, name, BGW_MAXLEN);
+    BackgroundWorker worker = describe_worker(name, function);
     worker.bgw_flags = flags;
     worker.bgw_start_time = start;
     worker.bgw_restart_time = 1;
-    strlcpy(worker.bgw_library_name, "pg_ha", BGW_MAXLEN);
-    strlcpy(worker.bgw_function_name, function, BGW_MAXLEN);
     register_or_note_missing(&worker);
 }
 

@@ -160,8 +160,6 @@ void collect_requirements(DatabaseScan &database, Duration cpu_time, Instant now
 
 // A scanner that fails has usually logged an error, so its database is scanned ever later, and gets no trial meanwhile.
 void collect_job(Instant now) {
-    pfree(scans.scanner);
-    scans.scanner = nullptr;
     const ScannerJob &job = shared->scanner;
     const Duration cpu_time = std::chrono::nanoseconds(job.cpu_ns);
     const auto database = scans.databases.find(job.database);
@@ -197,7 +195,7 @@ long scan_catalogs() {
     const Instant now{std::chrono::nanoseconds(boot_now_ns())};
 
     // The postmaster sets this worker's latch when the scanner has exited. That of a previous manager may still run.
-    if (pid_t pid = 0; scans.scanner != nullptr && GetBackgroundWorkerPid(scans.scanner, &pid) == BGWH_STOPPED)
+    if (collect_worker(&scans.scanner))
         collect_job(now);
     if (scans.scanner == nullptr && pg_atomic_read_u32(&shared->scanner.pid) == 0 && now >= scans.next_step) {
         scans.changed |= pg_atomic_exchange_u64(&shared->databases_changed, 0);

@@ -18,8 +18,6 @@ extern "C" {
 PGDLLEXPORT void pg_ha_own_login_main(Datum /*argument*/);
 }
 
-#include <utility>
-
 namespace pg_ha {
 
 namespace {
@@ -36,8 +34,7 @@ long schedule_own_login() {
     static BackgroundWorkerHandle *handle = nullptr;
     static uint64 started_ns = 0;
     static uint64 interval_ns = own_login_interval_ns;
-    if (pid_t pid = 0; handle != nullptr && GetBackgroundWorkerPid(handle, &pid) == BGWH_STOPPED)
-        pfree(std::exchange(handle, nullptr));
+    collect_worker(&handle);
     if (!logins_fail())
         interval_ns = own_login_interval_ns;
     LoginNames login;

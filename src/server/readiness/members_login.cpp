@@ -194,8 +194,7 @@ long schedule_login_repair() {
     // This runs the callbacks. The manager reads no catalog itself, because a waiting commit may have locked it.
     StartTransactionCommand();
     CommitTransactionCommand();
-    if (pid_t pid = 0; handle != nullptr && GetBackgroundWorkerPid(handle, &pid) == BGWH_STOPPED)
-        pfree(std::exchange(handle, nullptr));
+    collect_worker(&handle);
     const uint32 wanted = pg_atomic_read_u32(&config_state->login_checks_wanted);
     if (handle != nullptr || wanted == pg_atomic_read_u32(&config_state->login_checks_done) || !lease_holds())
         return repair_tick_ms;

@@ -128,10 +128,7 @@ long schedule_checks() {
     static int failures = 0;
     if (pg_atomic_read_u32(&shared->armed) == 0)
         return scheduler_tick_ms;
-    if (handle != nullptr) {
-        if (pid_t pid = 0; GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
-            return scheduler_tick_ms;
-        pfree(std::exchange(handle, nullptr));
+    if (collect_worker(&handle)) {
         const ReadinessReport report = newest_report();
         failures = report.taken_ns < launched_ns ? failures + 1 : 0;
         if (failures * interval_after_failure_ns > transient_timeout_ns)
@@ -141,6 +138,8 @@ long schedule_checks() {
         else
             due_ns = launched_ns + (report.suspected != 0 ? short_interval_ns : usual_interval_ns);
     }
+    if (handle != nullptr)
+        return scheduler_tick_ms;
     const uint64 now = boot_now_ns();
     if (std::exchange(reloaded_at, PgReloadTime) != PgReloadTime)
         due_ns = std::min(due_ns, now + short_interval_ns);

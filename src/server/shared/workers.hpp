@@ -9,6 +9,9 @@ struct BackgroundWorkerHandle;
 
 namespace pg_ha {
 
+// A worker of pg_ha that may connect to a database, and so starts once the server is consistent.
+BackgroundWorker describe_worker(const char *name, const char *function);
+
 void register_or_note_missing(BackgroundWorker *worker);
 
 struct MissingWorkers {
@@ -19,6 +22,9 @@ const MissingWorkers &missing_workers();
 
 // Starts a worker that may connect to a database, and is not restarted. Returns false if no worker slot is free.
 bool start_worker(const char *name, const char *function, BackgroundWorkerHandle **handle, int notify_pid = 0);
+
+// Returns true if that worker has ended. The handle is then freed, and null.
+bool collect_worker(BackgroundWorkerHandle **handle);
 
 // For a worker that has connected to a database. The site's transaction_timeout, from PostgreSQL 17, would end it.
 void lift_transaction_timeout();
