@@ -264,11 +264,8 @@ long keep_worker() {
         look_once = true;
         return launcher_tick_ms;
     }
-    if (pid_t pid = 0; handle != nullptr && GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
-        return launcher_tick_ms;
-    if (handle != nullptr)
-        pfree(std::exchange(handle, nullptr));
-    if (config_state->worker_latch != nullptr || boot_now_ns() < not_before_ns)
+    collect_worker(&handle);
+    if (handle != nullptr || config_state->worker_latch != nullptr || boot_now_ns() < not_before_ns)
         return launcher_tick_ms;
     bool wanted = look_once;
     if (!wanted)
