@@ -183,8 +183,7 @@ private:
         if (job == Job::test)
             return has_turn(cluster, policy, now) && !must_pause && !must_wait(other) ? std::optional(Kind::verify)
                                                                                       : std::nullopt;
-        const bool is_ready =
-            XLogArchivingActive() && !cluster.handing_over && pg_atomic_read_u32(&shared->settled) != 0;
+        const bool is_ready = XLogArchivingActive() && !cluster.handing_over && shared->fence.is_settled();
         if (!is_ready)
             return std::nullopt;
         const double offset = utc_offset_at(now), skipped = std::max(offset - utc_offset_at(now - hour_s), 0.0);
@@ -369,7 +368,7 @@ void create_state() {
 
 // A restored copy has the setting, but is not a member.
 void publish_first_status() {
-    const bool is_member = pg_atomic_read_u32(&shared->armed) != 0;
+    const bool is_member = shared->fence.is_armed();
     for (const Which which : both_repositories)
         backup_state->status(which).write(empty_backup_status(is_member && repository_id(which)[0] != '\0'));
 }

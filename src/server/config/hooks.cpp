@@ -32,7 +32,7 @@ namespace {
 // PostgreSQL 15 does not count a superuser in has_rolreplication().
 bool may_replicate(Oid role) { return superuser_arg(role) || has_rolreplication(role); }
 
-bool is_in_use() { return loaded_stamp[0] != '\0' && pg_atomic_read_u32(&shared->armed) != 0; }
+bool is_in_use() { return loaded_stamp[0] != '\0' && shared->fence.is_armed(); }
 
 void warn_of_alter_system(const VariableSetStmt *change) {
     const std::string name = lower_case(change->name);
@@ -104,7 +104,7 @@ void after_authentication(Port *port, int status) {
 
 [[gnu::hot]] void around_utility(UtilityCall &call) {
     const ::Node *statement = call.planned->utilityStmt;
-    if (IsA(statement, AlterSystemStmt) && pg_atomic_read_u32(&shared->armed) != 0)
+    if (IsA(statement, AlterSystemStmt) && shared->fence.is_armed())
         raise_on_failure(
             [statement] { keep_library_preloaded(reinterpret_cast<const AlterSystemStmt *>(statement)->setstmt); });
     const VariableSetStmt *change = nullptr;

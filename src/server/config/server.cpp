@@ -148,7 +148,7 @@ bool holds(Versioned<ConfigDigest> &slot, const ConfigDigest &digest) {
 
 void require_cluster() {
     require_library();
-    if (pg_atomic_read_u32(&shared->armed) == 0)
+    if (!shared->fence.is_armed())
         ereport(ERROR,
                 (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server is not a member of a cluster"),
                  errhint("Use ALTER SYSTEM for a single server.")));

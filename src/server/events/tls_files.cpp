@@ -78,7 +78,7 @@ void watch_tls_files() {
             ereport(WARNING, (errmsg("pg_ha: could not renew the router's certificate: %s", failure.text),
                               errhint("Fix the cause, and reload the server.")));
     bool has_changed = false;
-    if (pg_atomic_read_u32(&shared->armed) != 0)
+    if (shared->fence.is_armed())
         (void)run_cpp([&has_changed] { has_changed = take_tls_change(); });
     if (has_changed) {
         ereport(LOG, (errmsg("pg_ha: reloading the configuration, because a TLS file has changed")));

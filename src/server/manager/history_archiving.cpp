@@ -311,7 +311,7 @@ long look_at_archiver() {
 long archive_histories() {
     if (RecoveryInProgress() || !XLogArchivingActive())
         return idle_ms;
-    if (pg_atomic_read_u32(&shared->armed) == 0) {
+    if (!shared->fence.is_armed()) {
         release_wal_archiving();
         return idle_ms;
     }

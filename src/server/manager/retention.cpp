@@ -155,7 +155,7 @@ RetainedMember member_from(const MemberRow &row) {
 
 // False: who the members are is not known yet.  On a server that belongs to no cluster (any more) there are none.
 bool find_members(const Snapshot &snapshot, std::vector<RetainedMember> &members) {
-    if (pg_atomic_read_u32(&shared->armed) == 0)
+    if (!shared->fence.is_armed())
         return true;
     bool self_found = false;
     for (int i = 0; i < snapshot.member_count; i++) {
@@ -258,7 +258,7 @@ void keep_catalog_rows(const Snapshot &snapshot) {
 // The archive, and replication slots that others have made.
 void keep_for_others(const Snapshot &snapshot, const RetentionSight &sight, RetentionDecision &decision,
                      std::string &alarm) {
-    if (pg_atomic_read_u32(&shared->armed) == 0) { // no member, or no more
+    if (!shared->fence.is_armed()) { // no member, or no more
         keep_nothing_for_archive();
         return;
     }

@@ -69,7 +69,7 @@ Writers find_writers() {
 // A background worker with its own SIGTERM handler, such as pg_cron's, keeps waiting, and no standby can reconnect to a
 // server that stops.  Releasing the wait would let the worker treat its commit as successful, so the process has to die.
 void finish_stop_despite_waiting_commits() {
-    if (RecoveryInProgress() || pg_atomic_read_u32(&shared->armed) == 0 || !postmaster_stops())
+    if (RecoveryInProgress() || !shared->fence.is_armed() || !postmaster_stops())
         return;
     const uint64 deadline = boot_now_ns() + stop_timeout_ns;
     for (;;) {
@@ -90,10 +90,10 @@ void finish_stop_despite_waiting_commits() {
 
 // Walsenders and autovacuum workers come from other lists than freeProcs.
 long end_waiting_commits() {
-    if (RecoveryInProgress() || pg_atomic_read_u32(&shared->armed) == 0)
+    if (RecoveryInProgress() || !shared->fence.is_armed())
         return idle_ms; // woken when that changes
     const uint64 now = boot_now_ns();
-    if (uint64 until = pg_atomic_read_u64(&shared->lease_until_ns); now < until) {
+    if (uint64 until = shared->fence.lease_until_ns(); now < until) {
         lease_missed_at = 0;
         return Min(static_cast<long>((until - now) / 1000000) + 1, longest_sleep_ms);
     }

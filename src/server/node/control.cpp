@@ -35,7 +35,7 @@ LocalState ServerControl::look() const {
     LocalState local = look_at_server();
     local.opening = local.in_recovery && (local.opening || promotion_.triggered());
     local.promotable = local.promotable && !stops_; // a promotion would keep PostgreSQL from ever ending
-    local.fresh = fresh_ && pg_atomic_read_u32(&shared->has_streamed) == 0;
+    local.fresh = fresh_ && !shared->gate.has_streamed();
     return local;
 }
 
@@ -72,7 +72,7 @@ LocalState ServerControl::close_gate() {
 
 // pg_ha.replication_conninfo may be another.
 void ServerControl::reload() {
-    if (!gate_.upstream() || !GateControl::is_open())
+    if (!gate_.upstream() || !shared->gate.is_open())
         return;
     OpenGate same = *gate_.upstream();
     same.anew = false;
@@ -125,7 +125,7 @@ void ServerControl::store_evidence(const CommitEvidence &evidence) {
         state.mark.acknowledged = to_wal_position(evidence.acknowledged);
         state.mark.forced = raw(evidence.forced);
     });
-    if (pg_atomic_read_u32(&shared->gate_term) == 0)
+    if (!shared->gate.is_open())
         WalRcvRequestApplyReply(); // wakes the walreceiver, which writes the file; one that streams does so anyway
 }
 

@@ -11,6 +11,7 @@
 #include "promotion_control.hpp"
 #include "sampling.hpp"
 #include "sync_control.hpp"
+#include "shared/shmem.hpp"
 
 #include <deque>
 #include <optional>
@@ -25,7 +26,7 @@ public:
     LocalState close_gate() override;
     Sampled sample() override;
     void open_gate(const OpenGate &upstream) override;
-    void set_lease(Instant until) override { changed_ |= LeaseControl::set_lease(until); }
+    void set_lease(Instant until) override { changed_ |= shared->fence.set_lease(static_cast<uint64>(until.time_since_epoch().count())); }
     void settled() override { changed_ |= lease_.admit_sessions(); }
     void promote(const Promote &order) override;
     void store_evidence(const CommitEvidence &evidence) override;

@@ -28,7 +28,7 @@ constexpr uint64 flush_timeout_ns = UINT64CONST(50000000);
 // afterwards covers every acknowledgement that was composed before the gate was closed.
 void wait_until_sent() {
     const uint64 deadline = boot_now_ns() + send_timeout_ns;
-    for (int spins = 0; pg_atomic_read_u32(&shared->gate_sending) != 0; spins++) {
+    for (int spins = 0; shared->gate.is_sending(); spins++) {
         if (boot_now_ns() >= deadline)
             return;
         if (spins > 1000)
@@ -43,7 +43,7 @@ void wait_until_sent() {
 void wait_until_flushed() {
     const uint64 deadline = boot_now_ns() + flush_timeout_ns;
     WalRcvRequestApplyReply(); // wakes it
-    while (pg_atomic_read_u32(&shared->wal_settled) == 0 && boot_now_ns() < deadline) {
+    while (!shared->gate.wal_is_settled() && boot_now_ns() < deadline) {
         SpinLockAcquire(&WalRcv->mutex);
         const bool ended = WalRcv->pid == 0 || WalRcv->walRcvState == WALRCV_WAITING;
         SpinLockRelease(&WalRcv->mutex);
@@ -54,8 +54,7 @@ void wait_until_flushed() {
 }
 
 void stop_acknowledgements() {
-    pg_atomic_write_u32(&shared->gate_term, 0);
-    pg_memory_barrier();
+    shared->gate.close();
     wait_until_sent();
 }
 
@@ -64,8 +63,7 @@ void stop_acknowledgements() {
 void decide_whether_archive_is_needed() {
     const bool streamed =
         pg_atomic_read_u32(&shared->archive_unneeded) != 0 || pg_atomic_read_u32(&shared->stream_active) != 0;
-    const bool unneeded = streamed && pg_atomic_read_u32(&shared->sync_quorum) > 1 &&
-                          !wal_state().is_damaged(replay_position()) &&
+    const bool unneeded = streamed && shared->fence.quorum() > 1 && !wal_state().is_damaged(replay_position()) &&
                           pg_atomic_read_u32(&shared->stream_lacks_wal) == 0;
     pg_atomic_write_u32(&shared->archive_unneeded, unneeded);
 }
@@ -77,8 +75,6 @@ GateControl::GateControl(std::string node_name, WalreceiverWaker &waker)
       finished_seen_(pg_atomic_read_u32(&shared->streams_finished)) {
     pg_atomic_write_u32(&shared->archive_unneeded, 0);
 }
-
-bool GateControl::is_open() { return pg_atomic_read_u32(&shared->gate_term) != 0; }
 
 void GateControl::close() {
     if (planted(Bug::gate_not_shut))
@@ -93,17 +89,15 @@ bool GateControl::open(const OpenGate &upstream) {
     upstream_ = upstream;
     pg_atomic_write_u64(&shared->primary_lost_ns, 0);
     const bool same = conninfo_to(upstream.postgres) == conninfo_ && !upstream.anew;
-    if (is_open() && same) {
-        pg_atomic_write_u32(&shared->gate_term, raw(upstream.term));
+    if (shared->gate.is_open() && same) {
+        shared->gate.change_term(raw(upstream.term));
         return false;
     }
     stop_acknowledgements();
     pg_atomic_write_u32(&shared->stream_lacks_wal, 0); // this primary may have the WAL that the last one lacked
-    if (!same || pg_atomic_read_u32(&shared->expected_term) != raw(upstream.term))
+    if (!same || shared->gate.expected_term() != raw(upstream.term))
         write_upstream(upstream.postgres);
-    pg_atomic_write_u32(&shared->gate_term, raw(upstream.term));
-    pg_memory_barrier();
-    pg_atomic_write_u32(&shared->expected_term, 0);
+    shared->gate.open(raw(upstream.term));
     opened_ns_ = boot_now_ns();
     waker_.wake();
     return true;
@@ -114,19 +108,18 @@ std::string GateControl::conninfo_to(const Endpoint &postgres) const {
            " port=" + std::to_string(postgres.port) + " application_name=" + quote_conninfo(node_name_);
 }
 
-// Each version of Shared::upstream opens the gate once. So a connection that streamed before it closed cannot resume.
+// Each version of the upstream opens the gate once. So a connection that streamed before it closed cannot resume.
 void GateControl::write_upstream(const Endpoint &postgres) {
     conninfo_ = conninfo_to(postgres);
     Upstream next = {};
     strlcpy(next.conninfo, conninfo_.c_str(), sizeof(next.conninfo));
     strlcpy(next.host, postgres.host.c_str(), sizeof(next.host));
-    shared->upstream.write(next);
-    pg_memory_barrier();
+    shared->gate.write_upstream(next);
 }
 
 // The clients of a dead primary arrive here before the core has detected the failure. A closed link shows it sooner.
 void GateControl::link_changed(NodeId peer, bool up) {
-    if (upstream_ && upstream_->primary == peer && is_open())
+    if (upstream_ && upstream_->primary == peer && shared->gate.is_open())
         pg_atomic_write_u64(&shared->primary_lost_ns, up ? 0 : boot_now_ns());
 }
 
@@ -138,12 +131,12 @@ void GateControl::voted_for_another(Term term) {
 
 // Commits will wait for a standby. So the walreceiver connects during the promotion, while the gate stays closed.
 void GateControl::expect_primary(const Member *winner, Term term) {
-    const uint32 expected = winner && !is_open() ? raw(term) : 0;
-    if (pg_atomic_read_u32(&shared->expected_term) == expected)
+    const uint32 expected = winner && !shared->gate.is_open() ? raw(term) : 0;
+    if (shared->gate.expected_term() == expected)
         return;
     if (expected != 0)
         write_upstream(winner->postgres);
-    pg_atomic_write_u32(&shared->expected_term, expected);
+    shared->gate.expect(expected);
     waker_.wake();
 }
 
@@ -152,7 +145,7 @@ Duration GateControl::stream_idle_time() const {
     const uint64 idle_since = pg_atomic_read_u64(&shared->stream_silent_since_ns);
     const uint64 since = std::max(idle_since, opened_ns_);
     const uint64 now = boot_now_ns();
-    return std::chrono::nanoseconds(idle_since != 0 && now > since && is_open() ? now - since : 0);
+    return std::chrono::nanoseconds(idle_since != 0 && now > since && shared->gate.is_open() ? now - since : 0);
 }
 
 void GateControl::poll(std::deque<Event> &events) {

@@ -27,8 +27,6 @@ public:
     // The argument of the last open().
     const std::optional<OpenGate> &upstream() const { return upstream_; }
 
-    static bool is_open();
-
     void link_changed(NodeId peer, bool up);
     void voted_for_another(Term term);
 
@@ -49,7 +47,7 @@ private:
     WalreceiverWaker &waker_;
     std::optional<OpenGate> upstream_;
 
-    // A copy of Shared::upstream.
+    // A copy of the gate's upstream.
     std::string conninfo_;
 
     std::uint64_t opened_ns_ = 0;

@@ -19,19 +19,8 @@ constexpr Duration held_poll_slow = std::chrono::milliseconds(50);
 
 } // namespace
 
-bool LeaseControl::set_lease(Instant until) {
-    const auto wanted = static_cast<uint64>(until.time_since_epoch().count());
-    const uint64 before = pg_atomic_read_u64(&shared->lease_until_ns);
-    pg_write_barrier();
-    if (wanted == 0)
-        end_lease();
-    else
-        pg_atomic_write_u64(&shared->lease_until_ns, wanted);
-    return (before == 0) != (wanted == 0);
-}
-
 bool LeaseControl::admit_sessions() const {
-    if (pg_atomic_exchange_u32(&shared->settled, 1) == 1)
+    if (!shared->fence.settle())
         return false;
     const Instant now{std::chrono::nanoseconds(boot_now_ns())};
     const Duration held = holding_since_ < now ? now - holding_since_ : Duration{0};
@@ -41,7 +30,7 @@ bool LeaseControl::admit_sessions() const {
 }
 
 bool LeaseControl::sample_is_due(Instant now) {
-    if (RecoveryInProgress() || pg_atomic_read_u32(&shared->settled) != 0) {
+    if (RecoveryInProgress() || shared->fence.is_settled()) {
         holding_since_ = sample_at_ = never;
         return false;
     }

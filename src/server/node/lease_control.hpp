@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What a primary's sessions may do: the lease lets them commit, and a new primary holds them until its sync set has
-// the WAL that they would see.
+// A new primary holds its sessions until its sync set has the WAL that they would see.
 #pragma once
 
 #include "core/types.hpp"
@@ -10,9 +9,6 @@ namespace pg_ha {
 
 class LeaseControl {
 public:
-    // Returns true if the lease has begun or ended.
-    static bool set_lease(Instant until);
-
     // Returns false if sessions were admitted already.
     bool admit_sessions() const;
 

@@ -125,7 +125,7 @@ void NodeWorker::try_to_start() {
     const Instant now = runtime_.now();
     const std::optional<Asked> asked = look_at_request();
     const bool bootstraps = asked && std::holds_alternative<mailbox::Bootstrap>(asked->command);
-    bootstrap_ = bootstraps && pg_atomic_read_u32(&shared->armed) == 0 ? asked->request : 0;
+    bootstrap_ = bootstraps && !shared->fence.is_armed() ? asked->request : 0;
     if (now < retry_due_ && !woken_ && !bootstrap_)
         return;
     woken_ = false;
@@ -188,7 +188,7 @@ void NodeWorker::start_membership() {
                      strong_random());
     m.driver->start();
     if (!bootstrap_)
-        pg_atomic_write_u32(&shared->armed, 1); // its secret may have come while it ran as an ordinary standby
+        shared->fence.arm(); // its secret may have come while it ran as an ordinary standby
     report_rejoin();
     passive_reason_.clear();
     if (bootstrap_) {
@@ -200,7 +200,7 @@ void NodeWorker::start_membership() {
 
 void NodeWorker::finish_bootstrap() {
     const Status status = driver()->status();
-    const bool leads = status.role == Role::primary && boot_now_ns() < pg_atomic_read_u64(&shared->lease_until_ns);
+    const bool leads = status.role == Role::primary && boot_now_ns() < shared->fence.lease_until_ns();
     if (pg_atomic_read_u32(&shared->desk.request) != bootstrap_ || (leads && !take_request(bootstrap_)))
         return stay_passive("the call of ha_bootstrap() was cancelled");
     if (!leads) {
@@ -213,7 +213,7 @@ void NodeWorker::finish_bootstrap() {
     } catch (const std::system_error &error) {
         return stay_passive(error.what());
     }
-    pg_atomic_write_u32(&shared->armed, 1);
+    shared->fence.arm();
     const auto request = std::exchange(bootstrap_, 0);
     write_status(); // the session's next statement must find a member
     answer_request(request, Said::begun, "", "");

@@ -101,8 +101,8 @@ bool shuts_out_standbys(const Status &status) {
 bool promotion_is_over() { return find_process(B_WAL_WRITER) != nullptr; }
 
 void fence_now() {
-    end_lease();
-    pg_atomic_write_u32(&shared->gate_term, 0);
+    shared->fence.end_lease();
+    shared->gate.close();
 }
 
 [[noreturn]] void exit_for_restart() {

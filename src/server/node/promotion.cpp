@@ -122,7 +122,7 @@ Promotion::Outcome Promotion::fail(std::string why) {
 Promotion::Outcome Promotion::prepare(Instant now) {
     resume_replay(); // as any promotion does
     // In this order: the result of the check is valid for the replay position that is read after it.
-    const bool checked = pg_atomic_read_u32(&shared->wal_settled) != 0;
+    const bool checked = shared->gate.wal_is_settled();
     pg_read_barrier();
     const WalPosition complete_to = wal_state().complete_to;
     const WalPosition target = to_wal_position(order_.replay_to);

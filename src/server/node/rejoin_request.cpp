@@ -160,7 +160,7 @@ std::string rejoin_take_report() {
 std::string NodeWorker::request_reinit() {
     const Status status = driver()->status();
     const Member *primary = status.configuration.find(status.primary);
-    if (status.role != Role::standby || primary == nullptr || pg_atomic_read_u32(&shared->gate_term) != raw(status.term))
+    if (status.role != Role::standby || primary == nullptr || shared->gate.term() != raw(status.term))
         return "it is not a standby that follows a primary";
     if (!restart_after_crash)
         return "restart_after_crash is off";

@@ -41,9 +41,7 @@ void SyncControl::apply(const ApplySync &sync) {
     second_step_ = both_change ? std::optional(sync) : std::nullopt;
     wanted_names_ = sync.names;
     write(both_change ? intermediate : sync);
-    const auto quorum = static_cast<uint32>(sync.rule.quorum);
-    if (quorum < pg_atomic_read_u32(&shared->sync_quorum)) // the configuration allows that already
-        pg_atomic_write_u32(&shared->sync_quorum, quorum);
+    shared->fence.lower_quorum(static_cast<uint32>(sync.rule.quorum));
     wanted_ = sync.rule;
     pending_ = true;
 }
@@ -62,8 +60,7 @@ void SyncControl::poll(std::deque<Event> &events) {
     if (const auto next = std::exchange(second_step_, std::nullopt))
         return write(*next);
     pending_ = false;
-    pg_atomic_write_u32(&shared->sync_quorum, static_cast<uint32>(wanted_.quorum));
-    pg_memory_barrier(); // a WAL position that is read from now on covers each commit that has seen the old quorum
+    shared->fence.set_quorum(static_cast<uint32>(wanted_.quorum));
     events.emplace_back(SyncInEffect{wanted_});
 }
 

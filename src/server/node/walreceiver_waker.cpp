@@ -67,10 +67,9 @@ void WalreceiverWaker::poll(Instant now) {
         due_ = now + wake_backoff_min;
         return;
     }
-    const std::uint32_t held = pg_atomic_read_u32(&shared->gate_connected);
-    const bool has_upstream =
-        pg_atomic_read_u32(&shared->gate_term) != 0 || pg_atomic_read_u32(&shared->expected_term) != 0;
-    const bool wanted = has_upstream && held == shared->upstream.version();
+    const std::uint32_t held = shared->gate.connection();
+    const bool has_upstream = shared->gate.is_open() || shared->gate.expected_term() != 0;
+    const bool wanted = has_upstream && held == shared->gate.upstream_version();
     if (pid != 0 && held != 0 && !wanted) {
         stale_since_ = std::min(stale_since_, now);
         if (now - stale_since_ >= stale_connection_timeout)

@@ -190,7 +190,7 @@ Instant scan_step(Instant now) {
 } // namespace
 
 long scan_catalogs() {
-    if (pg_atomic_read_u32(&shared->armed) == 0)
+    if (!shared->fence.is_armed())
         return idle_ms;
     const Instant now{std::chrono::nanoseconds(boot_now_ns())};
 

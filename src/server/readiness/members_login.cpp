@@ -41,7 +41,7 @@ constexpr uint64 repair_interval_max_ns = 8 * config::second_ns;
 constexpr uint64 repair_wait_ns = 10 * config::second_ns;
 
 bool may_repair_login() {
-    return pg_atomic_read_u32(&shared->armed) != 0 && !RecoveryInProgress() &&
+    return shared->fence.is_armed() && !RecoveryInProgress() &&
            strstr(guc_replication_conninfo, members_role) != nullptr;
 }
 

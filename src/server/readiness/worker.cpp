@@ -126,7 +126,7 @@ long schedule_checks() {
     static uint64 no_slot_since_ns = UINT64_MAX;
     static TimestampTz reloaded_at = 0;
     static int failures = 0;
-    if (pg_atomic_read_u32(&shared->armed) == 0)
+    if (!shared->fence.is_armed())
         return scheduler_tick_ms;
     if (collect_worker(&handle)) {
         const ReadinessReport report = newest_report();

@@ -183,7 +183,7 @@ bool always_streams() {
 }
 
 int wait_ms() {
-    int64 most = lease_ran_out() ? Max(lease_missed_ms - lease_gone_ms(), 0) : wait_ms_max;
+    int64 most = shared->fence.lease_ran_out() ? Max(lease_missed_ms - shared->fence.lease_gone_ms(), 0) : wait_ms_max;
     return static_cast<int>(Min(fence_wait_ms(), most));
 }
 
@@ -258,7 +258,7 @@ void admission_at_login(Port *port, int status) {
     awaits_setup = !am_walsender;
     if (status == STATUS_OK)
         config::note_password(port);
-    if (status != STATUS_OK || !shared || pg_atomic_read_u32(&shared->armed) == 0 || always_streams())
+    if (status != STATUS_OK || !shared || !shared->fence.is_armed() || always_streams())
         return;
     is_of_member = rewinds(port) || is_member_with(port, config::peer_application_name);
     if (rewinds(port)) {

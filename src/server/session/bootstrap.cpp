@@ -40,7 +40,7 @@ void check_preconditions() {
                         errmsg("cannot bootstrap a cluster: %s", guc_voter ? "pg_ha.failover_priority is 0" : "pg_ha.voter is off"),
                         errhint("The only server of a cluster has to be its primary after every restart. Set it %s and reload.",
                                 guc_voter ? "above 0" : "on")));
-    if (pg_atomic_read_u32(&shared->armed) != 0 || standing() == Standing::member)
+    if (shared->fence.is_armed() || standing() == Standing::member)
         ereport(ERROR, (errcode(errcode_already_bootstrapped), errmsg("this server already belongs to a cluster"),
                         errdetail("The secret of its cluster is in \"%s\".", secret_file()),
                         errhint("SELECT * FROM ha_cluster shows the cluster, or what this server waits for.")));

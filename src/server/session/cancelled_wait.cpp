@@ -71,7 +71,7 @@ template <class... Given> void terminate(Given... given) {
 // The manager worker sends this signal while the lease is gone (manager/waiting_commits.cpp).
 void after_end_of_lease(SIGNAL_ARGS) {
     int saved = errno;
-    if (!proc_exit_inprogress && !lease_holds() && lease_gone_ms() >= fence_wait_ms()) {
+    if (!proc_exit_inprogress && !lease_holds() && shared->fence.lease_gone_ms() >= fence_wait_ms()) {
         if (const_cast<volatile PGPROC *>(MyProc)->syncRepState == SYNC_REP_WAITING)
             shutdown(MyProcPort->sock, SHUT_RDWR);
         else if (must_end_without_lease() && !let_client_go())

@@ -100,14 +100,14 @@ bool repeats_lost_commits() {
 void judge_session() {
     bool synchronous = synchronous_commit >= SYNCHRONOUS_COMMIT_REMOTE_FLUSH;
     ending.confirm = synchronous;
-    ending.unprotected = !synchronous && standbys_wanted() && !repeats_lost_commits();
+    ending.unprotected = !synchronous && shared->fence.wants_standbys() && !repeats_lost_commits();
 }
 
 void begin_ending() {
     judge_session();
     if (ending.unprotected)
         check_protected();
-    if (!ending.confirm || !standbys_wanted())
+    if (!ending.confirm || !shared->fence.wants_standbys())
         return;
     guard_wait();
     ending.begun_ns = lease_looked_ns();
@@ -137,9 +137,9 @@ void count_confirmed() {
 
 // `end`: up to where the quorum must have confirmed; invalid: nothing to confirm.
 [[gnu::hot]] void check_after(bool commit, const char *what, XLogRecPtr end) {
-    bool unconfirmed = !XLogRecPtrIsInvalid(end) && standbys_wanted() && confirmed_by_quorum(commit) < end;
+    bool unconfirmed = !XLogRecPtrIsInvalid(end) && shared->fence.wants_standbys() && confirmed_by_quorum(commit) < end;
     if (!unconfirmed && !RecoveryInProgress()) // it may wait for the disk, so it comes before the last check of the lease
-        watermark_cover_commit(end, !XLogRecPtrIsInvalid(end) && standbys_wanted() && lease_holds());
+        watermark_cover_commit(end, !XLogRecPtrIsInvalid(end) && shared->fence.wants_standbys() && lease_holds());
     bool answered = !unconfirmed && (lease_holds() || lease_returns());
     bool let_go = end_wait_guard();
     if (answered)
@@ -219,7 +219,7 @@ void after_prepare() {
     if (ending.lease_wanted) {
         last_commit = {ProcLastRecPtr + 1, true};
         check_after(false, "PREPARE TRANSACTION",
-                    ending.confirm && standbys_wanted() ? fence_record_end(ProcLastRecPtr) : InvalidXLogRecPtr);
+                    ending.confirm && shared->fence.wants_standbys() ? fence_record_end(ProcLastRecPtr) : InvalidXLogRecPtr);
         count_unprotected();
     }
     ending = {};
@@ -228,7 +228,7 @@ void after_prepare() {
 } // namespace
 
 [[gnu::hot]] bool fence_applies() {
-    return IsUnderPostmaster && shared && pg_atomic_read_u32(&shared->armed) != 0 && MyBackendType != B_AUTOVAC_WORKER;
+    return IsUnderPostmaster && shared && shared->fence.is_armed() && MyBackendType != B_AUTOVAC_WORKER;
 }
 
 [[gnu::hot]] void fence_check(const char *what) { refuse_write_without_lease(what); }

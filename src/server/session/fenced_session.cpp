@@ -154,7 +154,7 @@ void refuse_write_without_lease(const char *what) {
         return;
     }
     // Where there never was a lease, the refused write has waited pg_ha.fence_wait for the first one.
-    if (const int64 gone_ms = lease_gone_ms(); gone_ms < 0 || gone_ms >= election_over_ms)
+    if (const int64 gone_ms = shared->fence.lease_gone_ms(); gone_ms < 0 || gone_ms >= election_over_ms)
         terminate_without_lease();
 }
 

@@ -334,7 +334,7 @@ void wait_until_reclaimed_or_overdue(Oid database, Reserved what) {
 }
 
 void start_reclaim_timeout() {
-    if (reservations().empty() || !lease_holds() || is_draining() || pg_atomic_read_u32(&shared->settled) == 0)
+    if (reservations().empty() || !lease_holds() || is_draining() || !shared->fence.is_settled())
         return;
     const auto start = [](pg_atomic_uint64 *deadline, uint64 timeouts) {
         uint64 not_started = 0;

@@ -156,10 +156,6 @@ Datum single_row(FunctionCallInfo fcinfo, Row *row) {
     return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(description), row->values, row->nulls));
 }
 
-bool armed() {
-    return pg_atomic_read_u32(&shared->armed) != 0;
-}
-
 // The snapshot, all zero if none was written yet, and how old it is.
 struct Look {
     Snapshot *snapshot;
@@ -191,7 +187,7 @@ int64 aged_us(const Look *seen, int64 age_ms) {
 }
 
 bool is_primary(const Snapshot *snapshot) {
-    return armed() && !RecoveryInProgress() && strcmp(snapshot->role, "primary") == 0 && lease_holds();
+    return shared->fence.is_armed() && !RecoveryInProgress() && strcmp(snapshot->role, "primary") == 0 && lease_holds();
 }
 
 // Why this server is what it is, and what to do next; the first thing that is wrong.
@@ -208,7 +204,7 @@ void explain(const Look *seen, const char **reason, const char **hint) {
         *hint = "The node worker is stopped or hangs, so the rest of this row is equally old. Check the server log.";
     } else {
         *reason = seen->snapshot->reason;
-        if (!armed())
+        if (!shared->fence.is_armed())
             *hint = "Until ha_bootstrap() or ha_join() is called, commits are not fenced and there is no failover.";
     }
 }
@@ -224,9 +220,9 @@ const char *sync_set(const Snapshot *snapshot) {
 
 // What is left of this node's lease: zero if it has none and would need one, null on a standby.
 void add_lease_left(Row *row) {
-    uint64 until = pg_atomic_read_u64(&shared->lease_until_ns);
+    uint64 until = shared->fence.lease_until_ns();
     uint64 now = boot_now_ns();
-    if (!armed() || (until == 0 && RecoveryInProgress()))
+    if (!shared->fence.is_armed() || (until == 0 && RecoveryInProgress()))
         add_null(row);
     else
         add_interval_us(row, until > now ? static_cast<int64>((until - now) / 1000) : 0);
@@ -363,8 +359,8 @@ void add_cluster(Row *row, const Look *seen) {
     add_bool(row, failover);
     add_text(row, failover
                       ? nullptr
-                      : (seen->silent || snapshot->failover_reason[0] == '\0' || !armed() ? reason
-                                                                                          : snapshot->failover_reason));
+                      : (seen->silent || snapshot->failover_reason[0] == '\0' || !shared->fence.is_armed() ? reason
+                                                                                                           : snapshot->failover_reason));
     add_text(row, reason);
     add_text(row, hint);
     if (snapshot->commit_zones == 0 || seen->silent)

@@ -11,7 +11,7 @@
 //  - Statements that read tables, sequences or large objects, unless pg_ha.fence_reads is off: the same, before and at
 //    the end.  So are LISTEN and LOCK TABLE, whatever that setting says.
 //  - After a promotion, any statement of an ordinary session that reads or writes tables waits, pg_ha.fence_wait
-//    at most, until the sync set has what it would see (shared->settled); then it is refused with HA006.
+//    at most, until the sync set has what it would see (CommitFence::is_settled()); then it is refused with HA006.
 //  - ALTER SYSTEM may not touch synchronous_standby_names: sync_rule.cpp would keep the value out, but
 //    only with a line in the log.
 //  - pg_promote() is refused on a standby: promotion_guard.cpp would ignore the request, but the caller would wait.
@@ -80,9 +80,7 @@ void refuse_on_standby(const Node *statement) {
 
 // ---- after a promotion -----------------------------------------------------------------------------------
 
-bool is_settled() {
-    return pg_atomic_read_u32(&shared->settled) != 0;
-}
+bool is_settled() { return shared->fence.is_settled(); }
 
 void wait_until_settled(const Node *statement) {
     if (is_settled() || MyBackendType != B_BACKEND)

@@ -27,7 +27,7 @@ const char *this_cluster() {
     Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     if (shared && read_snapshot(seen) && seen->cluster_id[0] != '\0')
         return seen->cluster_id;
-    if (shared && pg_atomic_read_u32(&shared->armed) != 0)
+    if (shared && shared->fence.is_armed())
         ereport(ERROR, (errcode(errcode_node_worker_silent), errmsg("the node worker has not reported yet"),
                         errhint("Try again in a moment.")));
     return psprintf("%016" PRIx64, GetSystemIdentifier());

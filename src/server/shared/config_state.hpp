@@ -94,7 +94,7 @@ inline RulesProof rules_proof() { return static_cast<RulesProof>(pg_atomic_read_
 
 // A promotion may replay a change. No worker runs if no member has ever reported one.
 inline bool rules_are_current() {
-    if (pg_atomic_read_u32(&shared->armed) == 0 || rules_proof() == RulesProof::as_primary)
+    if (!shared->fence.is_armed() || rules_proof() == RulesProof::as_primary)
         return true;
     return rules_proof() == RulesProof::as_standby && (RecoveryInProgress() || config_state->worker_latch == nullptr);
 }

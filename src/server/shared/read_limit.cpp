@@ -18,7 +18,7 @@ void define_max_read_age() {
 }
 
 bool is_too_old_for_reads(int64 for_us) {
-    return guc_max_read_age_s > 0 && recovery_min_apply_delay == 0 && pg_atomic_read_u32(&shared->armed) != 0 &&
+    return guc_max_read_age_s > 0 && recovery_min_apply_delay == 0 && shared->fence.is_armed() &&
            RecoveryInProgress() && boot_now_ns() > pg_atomic_read_u64(&shared->reads_until_ns) + for_us * 1000;
 }
 

@@ -44,11 +44,11 @@ int fence_wait_ms() {
         return 0; // it drops its temporary tables: the server would wait for it while it stops, and nobody could interrupt that
     if (guc_fence_wait_ms >= 0)
         return guc_fence_wait_ms;
-    return lease_ran_out() ? wait_lost_ms : wait_ms;
+    return shared->fence.lease_ran_out() ? wait_lost_ms : wait_ms;
 }
 
 int fence_wait_left_ms() {
-    return static_cast<int>(Max(fence_wait_ms() - Max(lease_gone_ms(), 0), 0));
+    return static_cast<int>(Max(fence_wait_ms() - Max(shared->fence.lease_gone_ms(), 0), 0));
 }
 
 // Each session takes the next free turn to wake up.  Two may take the same one, which does no harm.

@@ -149,47 +149,16 @@ bool take_manager_note(ManagerNote *out) {
 }
 
 [[gnu::hot]] bool lease_holds() {
-    if (!shared || pg_atomic_read_u32(&shared->armed) == 0 || planted(Bug::lease_not_checked))
+    if (!shared || !shared->fence.is_armed() || planted(Bug::lease_not_checked))
         return true;
     lease_looked_ns_ = boot_now_ns();
-    pg_read_barrier(); // the lease must have held after all that the caller has read
-    const uint64 until = pg_atomic_read_u64(&shared->lease_until_ns);
-    pg_read_barrier(); // the caller next reads what the node worker has written before the lease
-    return lease_looked_ns_ < until;
+    return shared->fence.lease_holds_at(lease_looked_ns_);
 }
 
 uint64 lease_looked_ns() { return lease_looked_ns_; }
 
-bool standbys_wanted() { return pg_atomic_read_u32(&shared->sync_quorum) != 1; }
-
 [[gnu::hot]] XLogRecPtr flushed_by_quorum() { return reinterpret_cast<volatile WalSndCtlData *>(WalSndCtl)->lsn[SYNC_REP_WAIT_FLUSH]; }
 
-bool quorum_has(XLogRecPtr end) { return !standbys_wanted() || flushed_by_quorum() >= end; }
-
-int64 lease_gone_ms() {
-    uint64 end = pg_atomic_read_u64(&shared->lease_until_ns);
-    pg_read_barrier();
-    if (end == 0)
-        end = pg_atomic_read_u64(&shared->lease_ended_ns);
-    uint64 now = boot_now_ns();
-    return end == 0 || now < end ? -1 : static_cast<int64>((now - end) / 1000000);
-}
-
-bool lease_ran_out() {
-    uint64 until = pg_atomic_read_u64(&shared->lease_until_ns);
-    pg_read_barrier();
-    return until == 0 ? pg_atomic_read_u32(&shared->lease_ran_out) != 0 : boot_now_ns() >= until;
-}
-
-void end_lease() {
-    uint64 until = pg_atomic_read_u64(&shared->lease_until_ns);
-    if (uint64 now = boot_now_ns(); until != 0) {
-        pg_atomic_write_u64(&shared->lease_ended_ns, Min(until, now));
-        pg_atomic_write_u32(&shared->lease_ran_out, until <= now);
-    }
-    pg_write_barrier();
-    pg_atomic_write_u64(&shared->lease_until_ns, 0);
-    pg_memory_barrier(); // a WAL position that is read from now on covers each commit that has seen the lease
-}
+bool quorum_has(XLogRecPtr end) { return !shared->fence.wants_standbys() || flushed_by_quorum() >= end; }
 
 } // namespace pg_ha

@@ -14,12 +14,14 @@ extern "C" {
 }
 
 #include "authorizations.hpp"
+#include "commit_fence.hpp"
 #include "http/member_row.hpp"
 #include "readiness_report.hpp"
 #include "relay_mailbox.hpp"
 #include "schema_report.hpp"
 #include "slot_lists.hpp"
 #include "versioned.hpp"
+#include "wal_gate.hpp"
 #include "wal_state.hpp"
 
 #include <array>
@@ -34,12 +36,6 @@ inline constexpr int ha_code_bytes = 24;
 inline constexpr int ha_manager_notes_max = 8;
 
 using Text = char[ha_text_bytes];
-using Conninfo = char[2048];
-
-struct Upstream {
-    Conninfo conninfo;
-    char host[ha_host_bytes];
-};
 using SyncNames = char[ha_members_max * (ha_name_bytes + 2) + 32]; // every member, quoted, after "ANY n ("
 
 // ---- status snapshot: plain data, strings always terminated -------------------------------------
@@ -281,18 +277,7 @@ struct OperatorDesk {
 // ---- the struct -----------------------------------------------------------------------------------
 
 struct Shared {
-    // -- fence.  Writer: node worker; its signal handlers may only end the lease.
-    // Reader: every backend at every commit.
-    pg_atomic_uint64 lease_until_ns; // CLOCK_BOOTTIME; commits may be acknowledged before it
-    pg_atomic_uint64 lease_ended_ns; // when the last lease ended, once lease_until_ns is 0; 0: there was none
-    pg_atomic_uint32 lease_ran_out;  // 1: by itself, not because this server ended it
-    pg_atomic_uint32 armed;          // 1: member of a cluster, so the fence applies.  Set in the postmaster
-                                     // when a cluster's state exists, or by bootstrap; never cleared.
-
-    // 1: what sessions see on this server, once it is writable, is on the sync set and can't vanish.  Writer:
-    // node worker, once; 0 again only by wiping, at each (crash) restart.  It means nothing in recovery or
-    // while not armed.  Reader: backends, which hold ordinary sessions of a writable, armed server until it is 1.
-    pg_atomic_uint32 settled;
+    CommitFence fence;
 
     // 1: this standby went down as a primary, or has WAL that its primary does not have, and nobody may read
     // here before that is settled.  Writer: postmaster before recovery, then node worker (verification.cpp).
@@ -310,29 +295,18 @@ struct Shared {
     // Writer: node worker.  Reader: backends, which hold new sessions for a moment.
     pg_atomic_uint64 primary_lost_ns;
 
-    // The write quorum w that a commit has to meet at least.  Writer: node worker, which lowers it when the
-    // record does and raises it when PostgreSQL waits by the new rule; 0: not known yet.  Reader: every
-    // backend at every commit; 1: no standby has to confirm.
-    pg_atomic_uint32 sync_quorum;
     // Commits by sessions that asked for less than the quorum.  Writer: every backend.
     pg_atomic_uint64 unprotected_commits;
     // Commits and statements that the fence refused, or left without an answer, and no event has told yet.  Writers:
     // every backend, and the node worker, which takes them.
     pg_atomic_uint64 refused_commits;
 
-    // -- gate.  Writer of gate_term: node worker (0 = shut).  Reader: walreceiver before each send
-    // and receive.  gate_sending: walreceiver sets 1, checks gate_term, sends, sets 0; the node
-    // worker, after shutting, waits (bounded) until it is 0.
-    pg_atomic_uint32 gate_term;
-    pg_atomic_uint32 gate_sending;
-    // Another member has won this term and is being promoted, and `upstream` names it; 0: none is, or the gate is open.
-    // Writer: node worker, after `upstream`, and 0 after gate_term.  Reader: walreceiver, while it waits.
-    pg_atomic_uint32 expected_term;
+    WalGate gate;
     // This member was elected for this timeline, and has asked PostgreSQL to begin it; 0: never.  Writer: node worker.
     // Reader: startup process.
     pg_atomic_uint32 won_timeline;
-    // Connection string for the walreceiver.  Writer: node worker, only while gate_term is 0.  Reader: walreceiver in connect.
-    Versioned<Upstream> upstream;
+
+    // -- what the walreceiver reports of its stream.
     // Writer: walreceiver, then sets the node worker's latch.  Reader: node worker compares with what it saw.
     pg_atomic_uint32 streams_failed;   // ended by error or refused connection
     pg_atomic_uint32 streams_finished; // ended by end of COPY (walrcv_receive returned -1)
@@ -341,22 +315,15 @@ struct Shared {
     // Since when the walreceiver waits for a word from the primary that must come if all is well (BOOTTIME); 0: none
     // has to.  Writer: walreceiver.
     pg_atomic_uint64 stream_silent_since_ns;
-    // The version of `upstream` that the walreceiver's connection was made for (0: it has none and waits), and
-    // whether WAL flows through it.  Writer: walreceiver.
-    pg_atomic_uint32 gate_connected;
+    // 1: WAL flows through its connection.  Writer: walreceiver.
     pg_atomic_uint32 stream_active;
     // How many times in a row the primary had no more of the WAL that the stream should begin with.  Writer:
     // walreceiver; node worker, 0 when another primary is to be followed.
     pg_atomic_uint32 stream_lacks_wal;
     // 1: a stream has come from the start of a segment up to where replay is.  Writer and reader: walreceiver.
     pg_atomic_uint32 segment_rewritten;
-
-    // A walreceiver has requested a stream since the server started.
-    pg_atomic_uint32 has_streamed;
     // What ended the last walreceiver.  Writer: walreceiver.  Reader: node worker.
     Versioned<StreamError> stream_error;
-    // 1: local WAL is replayed to its end and was checked, and nothing was received since.  Writer: walreceiver, 1 when it is started, 0 before it starts streaming.
-    pg_atomic_uint32 wal_settled;
 
     // -- the watermark and what recovery can read. All access is by watermark.hpp.
     slock_t wal_state_lock;
@@ -491,7 +458,6 @@ void request_shared();
 void create_shared();
 
 void require_library();         // raises an ERROR if there is no `shared`
-uint64 boot_now_ns();           // CLOCK_BOOTTIME, vDSO, ~25 ns
 void make_readable(char *text); // bytes that are no character in this database's encoding become question marks
 // Copies of what others write, with readable texts.  False: none was ever written, or the writer is stuck.
 bool read_snapshot(Snapshot *out);
@@ -500,12 +466,8 @@ SlotTable read_slots();                                     // may throw
 bool post_manager_note(const char *code, const char *text); // manager worker only; false: no room
 void remind_postmaster();                                   // that a worker is missing
 bool take_manager_note(ManagerNote *out);                   // node worker only
-bool lease_holds();                                         // now < lease_until_ns, or not armed
+bool lease_holds();                                         // also true while the fence is not armed
 uint64 lease_looked_ns();                                   // BOOTTIME when this process last compared it
-int64 lease_gone_ms();                                      // how long ago it ended; -1: it holds, or there was none
-bool lease_ran_out();                                       // by itself, not because this server ended it
-void end_lease();                                           // node worker only, its signal handlers included
-bool standbys_wanted();                                     // by commits; also while that is not known yet, and there is no lease either
 XLogRecPtr flushed_by_quorum();                             // up to there, if standbys are wanted
 bool quorum_has(XLogRecPtr end);                            // all WAL up to there is flushed by it, or none is wanted
 

@@ -27,7 +27,7 @@ void keep_stream_error(const ErrorData *error) {
     if (!keeps_stream_errors || error->elevel < ERROR || !error->message)
         return;
     const char *said = strstr(error->message, ":  ");
-    StreamError newest = {pg_atomic_read_u32(&shared->gate_connected), {}};
+    StreamError newest = {shared->gate.connection(), {}};
     strlcpy(newest.text, said ? said + 3 : error->message, sizeof(newest.text));
     newest.text[strcspn(newest.text, "\n")] = '\0';
     shared->stream_error.write(newest);
@@ -43,7 +43,7 @@ void forget_stream_error() {
 
 std::string newest_stream_error() {
     StreamError newest;
-    const bool of_this_primary = shared->stream_error.read(&newest) && newest.upstream == shared->upstream.version();
+    const bool of_this_primary = shared->stream_error.read(&newest) && newest.upstream == shared->gate.upstream_version();
     return of_this_primary ? newest.text : "";
 }
 

@@ -46,7 +46,7 @@ void on_stop(SIGNAL_ARGS) {
 }
 
 void on_quit(SIGNAL_ARGS) {
-    end_lease();
+    shared->fence.end_lease();
     got_quit = 1;
     wake();
 }

@@ -39,15 +39,13 @@ namespace {
 struct sigaction postgres_action;
 char ignored_message[512];
 
-bool is_cluster_member() { return pg_atomic_read_u32(&shared->armed) != 0; }
-
 bool node_worker_promotes() { return pg_atomic_read_u32(&shared->won_timeline) != 0; }
 
 // ---- the promote file ----------------------------------------------------------------------------------
 
 // Removes a request that is not the node worker's. Returns true if the request has to be honored. Signal-safe.
 bool screen_request() {
-    if (!is_cluster_member() || node_worker_promotes())
+    if (!shared->fence.is_armed() || node_worker_promotes())
         return true;
     ResetPromoteSignaled(); // left by a promotion that was given up, or by a signal before the handler was installed
     if (unlink(PROMOTE_SIGNAL_FILE) != 0)
@@ -105,7 +103,7 @@ IgnoredSetting end_command = {"recovery_end_command", "it could delay or prevent
 
 // Called at each reload while the configuration has the setting.
 template <IgnoredSetting &Setting> void assign_unless_member(const char *value, void *) {
-    const bool ignored = is_cluster_member();
+    const bool ignored = shared->fence.is_armed();
     *Setting.of_recovery = const_cast<char *>(ignored ? "" : value);
     if (ignored && value != nullptr && value[0] != '\0')
         ereport(LOG, (errmsg("pg_ha: ignoring %s: %s", Setting.name, Setting.reason),
@@ -128,7 +126,7 @@ template <IgnoredSetting &Setting> void guard_setting() {
 // A server that pauses at its target still confirms commits, and its promotion would drop them. To ignore the target
 // would replay what an operator may want to keep out. A read replica may pause, so that its data can be copied.
 void guard_recovery_target() {
-    if (!is_cluster_member() || (!guc_voter && recoveryTargetAction == RECOVERY_TARGET_ACTION_PAUSE))
+    if (!shared->fence.is_armed() || (!guc_voter && recoveryTargetAction == RECOVERY_TARGET_ACTION_PAUSE))
         return;
     recoveryTargetAction = RECOVERY_TARGET_ACTION_SHUTDOWN;
     if (recoveryTarget != RECOVERY_TARGET_UNSET)

@@ -331,7 +331,7 @@ void before_recovery() {
     if (is_member()) {
         if (cycles > 1)
             early_stop_watch();
-        pg_atomic_write_u32(&shared->armed, 1);
+        shared->fence.arm();
         rejoin_require_finished();
         start_gate();
     }

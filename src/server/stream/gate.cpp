@@ -5,7 +5,7 @@
 // the gate is shut.  That freezes this node's position before it votes, without waiting for replay
 // or for a process to end.  The node worker's side is gate_control.cpp.
 //
-// Keeps two promises.  After gate_term was set to 0 and gate_sending was seen 0, no acknowledgement
+// Keeps two promises.  After the gate was closed and is_sending() was seen false, no acknowledgement
 // leaves this server until the gate is opened for a new connection.  And a node whose WAL is no
 // part of its primary's history never opens a stream, because PostgreSQL would count what it
 // reports as an acknowledgement.
@@ -71,7 +71,7 @@ WalReceiverFunctionsType stock;
 
 // This process' one physical connection.
 WalReceiverConn *connection = nullptr;
-uint32 connection_version = 0; // of Shared::upstream, that it was made for
+uint32 connection_version = 0; // of the gate's upstream, that it was made for
 TimeLineID stream_timeline = 0;
 bool exit_callback_registered = false;
 uint64 idle_since = 0;           // BOOTTIME; 0: something has just come
@@ -85,8 +85,7 @@ char last_status[status_bytes];
 constexpr int feedback_bytes = 25;
 constexpr int feedback_catalog_offset = 17;
 
-bool is_member() { return pg_atomic_read_u32(&shared->armed) != 0; }
-bool is_subscriber() { return is_member() && IsLogicalWorker(); }
+bool is_subscriber() { return shared->fence.is_armed() && IsLogicalWorker(); }
 
 void wake_node_worker() {
     Latch *latch = shared->node_latch;
@@ -99,20 +98,13 @@ void count(pg_atomic_uint32 *counter) {
     wake_node_worker();
 }
 
-bool connection_is_valid() {
-    const bool is_open = pg_atomic_read_u32(&shared->gate_term) != 0;
-    pg_read_barrier(); // an older version must not pass a gate that was opened for the next one
-    return connection_version != 0 && is_open && shared->upstream.version() == connection_version;
-}
-
 // Last thing a walreceiver does: whatever ended it, nothing may stay marked as under way.  Its end
 // says something about the primary only while that is still the one to follow.
 void at_exit(int, Datum) {
-    pg_atomic_write_u32(&shared->gate_sending, 0);
-    pg_atomic_write_u32(&shared->gate_connected, 0);
+    shared->gate.note_exit();
     pg_atomic_write_u32(&shared->stream_active, 0);
     pg_atomic_write_u64(&shared->stream_silent_since_ns, 0);
-    if (connection_is_valid())
+    if (shared->gate.admits(connection_version))
         count(&shared->streams_failed);
     forget_unreplayed_stream();
     wake_node_worker();
@@ -126,14 +118,8 @@ void leave(const char *why) {
     proc_exit(1);
 }
 
-bool gate_is_open() { return pg_atomic_read_u32(&shared->gate_term) != 0; }
-
-// To a primary, or to a server that is being promoted.  The one ends only after the other has begun.
-bool may_connect() {
-    const bool expected = pg_atomic_read_u32(&shared->expected_term) != 0;
-    pg_read_barrier();
-    return expected || gate_is_open();
-}
+// To a primary, or to a server that is being promoted.
+bool may_connect() { return shared->gate.may_connect(); }
 
 // The version that goes with the copied text, or 0.  It was wanted before and after.
 uint32 copy_upstream(bool (*wanted)(), Conninfo *conninfo) {
@@ -141,7 +127,7 @@ uint32 copy_upstream(bool (*wanted)(), Conninfo *conninfo) {
         return 0;
     pg_read_barrier();
     Upstream upstream = {};
-    const uint32 version = shared->upstream.read(&upstream);
+    const uint32 version = shared->gate.read_upstream(&upstream);
     strlcpy(*conninfo, upstream.conninfo, sizeof(*conninfo));
     // The address can change while the gate is open.  libpq takes the last value of a keyword.
     (void)run_cpp([&] { strlcat(*conninfo, host_keywords(upstream.host).c_str(), sizeof(*conninfo)); });
@@ -185,16 +171,16 @@ void wait_for_gate() {
     for (;;) {
         ResetLatch(MyLatch);
         ProcessWalRcvInterrupts();
-        if (connection_is_valid())
+        if (shared->gate.admits(connection_version))
             return;
-        if (!may_connect() || shared->upstream.version() != connection_version)
+        if (!may_connect() || shared->gate.upstream_version() != connection_version)
             leave("this server now follows another primary");
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
     }
 }
 
 WalReceiverConn *gated_connect(const ConnectRequest &request) {
-    if (!request.physical || !is_member())
+    if (!request.physical || !shared->fence.is_armed())
         return connect_by(stock.walrcv_connect, request, request.conninfo);
 
     Conninfo upstream;
@@ -206,15 +192,14 @@ WalReceiverConn *gated_connect(const ConnectRequest &request) {
     // Recovery asks for a walreceiver only after it has replayed all WAL that lies here.
     pg_atomic_write_u32(&shared->restored_by, 0);
     check_local_wal();
-    pg_write_barrier();
-    pg_atomic_write_u32(&shared->wal_settled, 1);
+    shared->gate.settle_wal();
     wake_node_worker();
     connection_version = wait_for_upstream(&upstream);
-    pg_atomic_write_u32(&shared->gate_connected, connection_version);
+    shared->gate.note_connection(connection_version);
     pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
     connection = connect_by(stock.walrcv_connect, request, upstream);
     if (!connection)
-        connection = connect_with_other_password(stock.walrcv_connect, request, upstream, [] { return shared->upstream.version() == connection_version; });
+        connection = connect_with_other_password(stock.walrcv_connect, request, upstream, [] { return shared->gate.upstream_version() == connection_version; });
     if (connection)
         wait_for_gate();
     return connection; // null: walreceiver raises an error with *err, and at_exit() counts it
@@ -268,12 +253,7 @@ void note_piece() { pg_atomic_write_u32(&shared->stream_pieces, pg_atomic_read_u
 bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *options) {
     if (conn != connection)
         return stock.walrcv_startstreaming(conn, options);
-    // From here on WAL may arrive.  Cleared before the gate is looked at: whoever shuts the gate and
-    // then still reads "settled" knows that nothing was acknowledged since.
-    pg_atomic_write_u32(&shared->wal_settled, 0);
-    pg_atomic_write_u32(&shared->has_streamed, 1);
-    pg_memory_barrier();
-    if (!connection_is_valid())
+    if (!shared->gate.begin_stream(connection_version))
         leave("this server now follows another primary");
     WalRcvStreamOptions from = *options;
     stream_timeline = from.proto.physical.startpointTLI;
@@ -344,13 +324,10 @@ void note_missing_wal() {
     char feedback[feedback_bytes] = {};
     if (buffer[0] == 'h' && nbytes == feedback_bytes && pg_atomic_read_u32(&shared->slot_exchange.primary_is_of_1_6) == 0)
         buffer = static_cast<char *>(memcpy(feedback, buffer, feedback_catalog_offset));
-    pg_atomic_write_u32(&shared->gate_sending, 1);
-    pg_memory_barrier();
-    if (!connection_is_valid())
+    if (!shared->gate.begin_send(connection_version))
         leave("pg_ha has stopped WAL reception");
-    stock.walrcv_send(conn, buffer, nbytes); // an ERROR ends the process, and at_exit() clears gate_sending
-    pg_memory_barrier();
-    pg_atomic_write_u32(&shared->gate_sending, 0);
+    stock.walrcv_send(conn, buffer, nbytes); // an ERROR ends the process, and at_exit() ends the send
+    shared->gate.end_send();
     if (is_status) {
         memmove(last_status, buffer, status_bytes);
         last_status[status_bytes - 1] = 1;
@@ -373,7 +350,7 @@ void ask_if_silent() {
 [[gnu::hot]] int gated_receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd) {
     if (conn != connection)
         return is_subscriber() ? receive_from_publisher(stock, conn, buffer, wait_fd) : stock.walrcv_receive(conn, buffer, wait_fd);
-    if (!connection_is_valid())
+    if (!shared->gate.admits(connection_version))
         leave("pg_ha has stopped WAL reception");
     if (!segment_is_sound() && pg_atomic_read_u64(&WalRcv->writtenUpto) >= GetXLogReplayRecPtr(nullptr))
         pg_atomic_write_u32(&shared->segment_rewritten, 1);
@@ -394,7 +371,9 @@ void ask_if_silent() {
 
 } // namespace
 
-uint32 current_upstream(Conninfo *conninfo) { return copy_upstream(gate_is_open, conninfo); }
+uint32 current_upstream(Conninfo *conninfo) {
+    return copy_upstream([] { return shared->gate.is_open(); }, conninfo);
+}
 
 void gate_install() {
     // Once loaded here, walreceiver's own load_file() is a no-op and leaves our entries in place.

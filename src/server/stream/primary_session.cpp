@@ -67,8 +67,7 @@ void PrimarySession::wait(uint64 since_ns, int socket_events) {
             ResetLatch(MyLatch);
             CHECK_FOR_INTERRUPTS();
         });
-        if (ShutdownRequestPending || pg_atomic_read_u32(&shared->gate_term) == 0 ||
-            shared->upstream.version() != upstream_)
+        if (ShutdownRequestPending || !shared->gate.is_open() || shared->gate.upstream_version() != upstream_)
             throw std::runtime_error("this server no longer follows that primary");
         if (boot_now_ns() - since_ns > session_timeout_ns)
             throw std::runtime_error("the primary's answer or its WAL does not arrive");

@@ -40,7 +40,7 @@ namespace {
 
 constexpr long replay_wait_us = 100000;
 
-bool replays_as_member() { return StandbyMode && pg_atomic_read_u32(&shared->armed) != 0; }
+bool replays_as_member() { return StandbyMode && shared->fence.is_armed(); }
 
 bool is_record(XLogReaderState *record, uint8 kind) { return (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == kind; }
 

@@ -109,7 +109,7 @@ bool names_this_standby(const SyncRepConfigData *config) {
 // Not at a server's start: there is no lease yet, and none before a value is in effect.  And not in the process of
 // logging_collector: it reads the settings, too, but has let go of shared memory.
 bool is_managed() {
-    return MyBackendType != B_LOGGER && shared && pg_atomic_read_u32(&shared->armed) != 0 &&
+    return MyBackendType != B_LOGGER && shared && shared->fence.is_armed() &&
            shared->sync_wanted.version() != 0;
 }
 
@@ -229,7 +229,7 @@ void sync_rule_at_login(Port *port, int status) {
     ConfigReloadPending = true;
     const bool is_member = status == STATUS_OK && my_report->name[0] != '\0' && replace_namesake(my_report->name);
     // With this timeout of PostgreSQL 19, a fast shutdown could end before any successor has the last commits.
-    if (is_member && pg_atomic_read_u32(&shared->armed) != 0 && find_setting("wal_sender_shutdown_timeout") != nullptr)
+    if (is_member && shared->fence.is_armed() && find_setting("wal_sender_shutdown_timeout") != nullptr)
         SetConfigOption("wal_sender_shutdown_timeout", "-1", PGC_USERSET, PGC_S_OVERRIDE);
 }
 

@@ -84,7 +84,7 @@ void refuse_if_diverged(TimeLineID primary_timeline, const char *history) {
     if (planted(Bug::diverged_streams))
         return;
     // No primary is elected on a timeline above its term.
-    const uint32 term = pg_atomic_read_u32(&shared->gate_term);
+    const uint32 term = shared->gate.term();
     if (term != 0 && primary_timeline > term)
         ereport(FATAL,
                 (errmsg("pg_ha: the primary of term %u is on timeline %u", term, primary_timeline),

@@ -98,7 +98,7 @@ void check_local_wal() {
 // A member follows a lower term only under a new identity, which has acknowledged nothing. It could never stream up to
 // a watermark on a higher timeline. The upstream server's own timeline proves nothing: it may be an old copy.
 void forget_later_timelines() {
-    const uint32 term = pg_atomic_read_u32(&shared->gate_term);
+    const uint32 term = shared->gate.term();
     change_wal_state([term](WalState &state) {
         if (term == 0 || state.mark.reported.timeline <= term)
             return;
