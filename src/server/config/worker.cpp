@@ -256,7 +256,7 @@ long keep_worker() {
     static BackgroundWorkerHandle *handle = nullptr;
     static bool look_once = true, was_standby = RecoveryInProgress();
     static uint64 not_before_ns = 0;
-    if (pg_atomic_read_u32(&shared->armed) == 0)
+    if (!shared->fence.is_armed())
         return launcher_tick_ms;
     (void)run_cpp(prove_without_worker);
     if (was_standby && !RecoveryInProgress()) {

@@ -253,7 +253,7 @@ const HttpView &ServerView::look() {
                      (!view_.in_recovery || rules_are_current());
 
     const uint64 now = boot_now_ns();
-    const uint64 until = pg_atomic_read_u64(&shared->lease_until_ns);
+    const uint64 until = shared->fence.lease_until_ns();
     view_.age_ms = now > taken_ns_ ? static_cast<std::int64_t>((now - taken_ns_) / ns_per_ms) : 0;
     view_.lives = reports(view_.age_ms, view_.lease_ms, view_.in_recovery);
     view_.known = view_.lives && version_ != 0;
@@ -261,7 +261,7 @@ const HttpView &ServerView::look() {
         view_.reason = "the node worker has not reported for " + std::to_string(view_.age_ms / 1000) + " s";
     view_.lease_left_ms = until > now ? static_cast<std::int64_t>((until - now) / ns_per_ms) : 0;
     view_.leads = !view_.in_recovery && !stopping_ && view_.role == "primary" && until > now &&
-                  pg_atomic_read_u32(&shared->armed) != 0;
+                  shared->fence.is_armed();
     return view_;
 }
 

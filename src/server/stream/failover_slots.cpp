@@ -55,13 +55,13 @@ bool is_set(const char *name) {
 }
 
 XLogRecPtr safe_position() {
-    const bool waits = pg_atomic_read_u32(&shared->armed) != 0 && standbys_wanted();
+    const bool waits = shared->fence.is_armed() && shared->fence.wants_standbys();
     return waits ? flushed_by_quorum() : GetFlushRecPtr(nullptr);
 }
 
 // Returns true if a consumer is reading.
 bool mark_logical_slots() {
-    const bool is_member = pg_atomic_read_u32(&shared->armed) != 0;
+    const bool is_member = shared->fence.is_armed();
     bool is_read = false;
     for_each_slot([&](ReplicationSlot *slot) {
         if (SlotIsLogical(slot) && is_member)
