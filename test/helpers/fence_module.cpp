@@ -8,6 +8,7 @@
 //    for standbys any more, and who waits is released.  It bypasses every guard but the last look.
 #include "session/fence.hpp"
 #include "shared/shmem.hpp"
+#include "shared/wal_files.hpp"
 
 extern "C" {
 #include "fmgr.h"
@@ -23,7 +24,7 @@ PGDLLEXPORT Datum fence_empty_standby_names(PG_FUNCTION_ARGS);
 }
 
 Datum fence_record_end(PG_FUNCTION_ARGS) {
-    PG_RETURN_LSN(pg_ha::fence_record_end(PG_GETARG_LSN(0)));
+    PG_RETURN_LSN(end_of_record(PG_GETARG_LSN(0)));
 }
 
 Datum fence_empty_standby_names(PG_FUNCTION_ARGS) {

@@ -98,9 +98,8 @@ const config_generic *setting_named(const std::string &name) {
 
 std::unique_ptr<pg_ha::Snapshot> cluster_snapshot() {
     auto snapshot = std::make_unique<pg_ha::Snapshot>();
-    bool known = false;
-    guarded([&] { known = read_snapshot(snapshot.get()); });
-    if (!known || !snapshot->valid)
+    guarded([&] { read_snapshot(snapshot.get()); });
+    if (!snapshot->valid)
         snapshot->member_count = 0;
     return snapshot;
 }

@@ -48,8 +48,7 @@ void note_change() {
 
 void require_writable_primary() {
     if (RecoveryInProgress()) {
-        auto *seen = static_cast<pg_ha::Snapshot *>(palloc0(sizeof(pg_ha::Snapshot)));
-        seen->valid = read_snapshot_head(seen) && seen->valid;
+        const pg_ha::Snapshot *seen = snapshot_head();
         ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                         errmsg("cannot change the cluster's configuration on a standby"), hint_primary(seen)));
     }

@@ -226,9 +226,7 @@ void admission_end_if_fenced(bool is_query) {
     if (!(is_fenced_member() || began_too_late) || MyBackendType != B_BACKEND || !IsTransactionState() ||
         is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
         return;
-    Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
-    if (!read_snapshot_head(seen))
-        seen->valid = false;
+    const Snapshot *seen = snapshot_head();
     pg_atomic_write_u32(&own_session_slot()->leaving_pid, MyProcPid); // so that a router moves the session
     if (began_too_late)
         ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection: %s", why_too_old(seen)), hint_primary(seen)));

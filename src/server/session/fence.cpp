@@ -26,14 +26,13 @@
 #include "shared/guc.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"
+#include "shared/wal_files.hpp"
 #include "shared/watermark.hpp"
 
 #include <string_view>
 
 extern "C" {
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
-#include "access/xlogrecord.h"
 #include "executor/instrument.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -47,9 +46,6 @@ extern "C" {
 #include "utils/guc.h"
 #include "utils/wait_event.h"
 }
-
-#include <fcntl.h>
-#include <unistd.h>
 
 namespace pg_ha {
 
@@ -170,7 +166,7 @@ void before_commit() {
     bool has_xid = TransactionIdIsValid(GetTopTransactionIdIfAny());
     if ((!has_xid && !commit_needs_lease()) || ending.prepared_finished || !fence_applies())
         return;
-    fence_check("commit");
+    refuse_write_without_lease("commit");
     ending.lease_wanted = ending.lease_wanted || has_xid;
     if (has_xid && ending.wrote)
         begin_ending();
@@ -208,7 +204,7 @@ void after_commit() {
 void before_prepare() {
     if (!fence_applies())
         return;
-    fence_check("prepare the transaction");
+    refuse_write_without_lease("prepare the transaction");
     ending.lease_wanted = true;
     begin_ending();
 }
@@ -219,7 +215,7 @@ void after_prepare() {
     if (ending.lease_wanted) {
         last_commit = {ProcLastRecPtr + 1, true};
         check_after(false, "PREPARE TRANSACTION",
-                    ending.confirm && shared->fence.wants_standbys() ? fence_record_end(ProcLastRecPtr) : InvalidXLogRecPtr);
+                    ending.confirm && shared->fence.wants_standbys() ? end_of_record(ProcLastRecPtr) : InvalidXLogRecPtr);
         count_unprotected();
     }
     ending = {};
@@ -230,8 +226,6 @@ void after_prepare() {
 [[gnu::hot]] bool fence_applies() {
     return IsUnderPostmaster && shared && shared->fence.is_armed() && MyBackendType != B_AUTOVAC_WORKER;
 }
-
-[[gnu::hot]] void fence_check(const char *what) { refuse_write_without_lease(what); }
 
 LastCommit fence_last_commit() { return last_commit; }
 
@@ -261,32 +255,6 @@ void fence_prepared_finished(bool committed) {
     ending.prepared_committed = committed;
     last_commit = {XactLastRecEnd, true};
     ending.prepared_end = ending.confirm ? XactLastRecEnd : InvalidXLogRecPtr;
-}
-
-// The length stands in the record's first four bytes, which never cross a page.
-XLogRecPtr fence_record_end(XLogRecPtr start) {
-    char path[MAXPGPATH];
-    XLogSegNo segment;
-    XLByteToSeg(start, segment, wal_segment_size);
-    XLogFilePath(path, GetWALInsertionTimeLine(), segment, wal_segment_size);
-    uint32 length = 0;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t got = fd < 0 ? -1 : pread(fd, &length, sizeof(length), XLogSegmentOffset(start, wal_segment_size));
-    if (fd >= 0)
-        close(fd);
-    if (got != sizeof(length) || length < SizeOfXLogRecord)
-        return PG_UINT64_MAX;
-    uint64 left = MAXALIGN64(length);
-    XLogRecPtr position = start;
-    for (;;) {
-        uint64 room = XLOG_BLCKSZ - position % XLOG_BLCKSZ;
-        if (left <= room)
-            return position + left;
-        left -= room;
-        position += room;
-        bool first_page = XLogSegmentOffset(position, wal_segment_size) == 0;
-        position += first_page ? SizeOfXLogLongPHD : SizeOfXLogShortPHD;
-    }
 }
 
 [[gnu::hot]] void fence_transaction_event(XactEvent event) {

@@ -12,13 +12,12 @@ extern "C" {
 
 namespace pg_ha {
 
-bool fence_applies();               // this server is a member of a cluster, and this process no autovacuum worker
-void fence_check(const char *what); // ERROR 25006 unless the lease holds or comes back within pg_ha.fence_wait
-void fence_this_transaction();      // looked at when it ends, although it may never take an xid
-void fence_this_read();             // the same, but only before its commit
-bool commit_needs_lease();          // after either of these two; a signal handler may ask
-void expect_sequence_values();      // the transaction may draw some without a call of nextval()
-bool may_have_sequence_values();    // after that or fence_this_transaction(), which each call of nextval() makes
+bool fence_applies();            // this server is a member of a cluster, and this process no autovacuum worker
+void fence_this_transaction();   // looked at when it ends, although it may never take an xid
+void fence_this_read();          // the same, but only before its commit
+bool commit_needs_lease();       // after either of these two; a signal handler may ask
+void expect_sequence_values();   // the transaction may draw some without a call of nextval()
+bool may_have_sequence_values(); // after that or fence_this_transaction(), which each call of nextval() makes
 // Before and after COMMIT PREPARED and ROLLBACK PREPARED, which finish a transaction other than their own.
 void fence_finishing_prepared(bool commits);
 void fence_prepared_finished(bool committed);
@@ -32,7 +31,5 @@ LastCommit fence_last_commit();
 
 // For hooks.cpp.
 void fence_transaction_event(XactEvent event);
-// The end of the WAL record that starts at `start` and is flushed; UINT64_MAX if it can't be read.
-XLogRecPtr fence_record_end(XLogRecPtr start);
 
 } // namespace pg_ha

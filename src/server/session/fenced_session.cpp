@@ -59,9 +59,7 @@ bool is_holder() {
 
 // Sets the texts of the error that is being reported.
 int describe_end() {
-    auto *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
-    if (!read_snapshot_head(seen))
-        seen->valid = false;
+    const Snapshot *seen = snapshot_head();
     errmsg("terminating connection: %s", why_fenced(seen));
     detail_role(seen);
     return hint_primary(seen);

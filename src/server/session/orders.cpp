@@ -96,8 +96,7 @@ void pause_briefly() {
 
 Snapshot *look_at_snapshot() {
     Snapshot *snapshot = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
-    if (!read_snapshot(snapshot))
-        snapshot->valid = false;
+    read_snapshot(snapshot);
     return snapshot;
 }
 

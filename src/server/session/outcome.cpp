@@ -10,6 +10,7 @@
 #include "outcome.hpp"
 
 #include "fence.hpp"
+#include "fenced_session.hpp"
 #include "token.hpp"
 
 #include "shared/errcodes.hpp"
@@ -56,13 +57,12 @@ XLogRecPtr write_and_flush_mark() {
 
 void require_primary() {
     if (RecoveryInProgress()) {
-        Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
-        (void)read_snapshot(seen);
+        const Snapshot *seen = snapshot_head();
         ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                         errmsg("only the primary can report the outcome of a transaction"), hint_primary(seen)));
     }
     if (fence_applies())
-        fence_check("report the outcome of a transaction");
+        refuse_write_without_lease("report the outcome of a transaction");
 }
 
 } // namespace
@@ -121,6 +121,6 @@ Datum ha_transaction_outcome(PG_FUNCTION_ARGS) {
     if (strcmp(status, "in progress") != 0 && fence_applies())
         confirm_wal_with_quorum(ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
     if (fence_applies())
-        fence_check("report the outcome of a transaction"); // nobody else was the primary before this look
+        refuse_write_without_lease("report the outcome of a transaction"); // nobody else was the primary before this look
     PG_RETURN_TEXT_P(cstring_to_text(status));
 }

@@ -69,9 +69,7 @@ bool is_standby() {
 }
 
 void refuse_on_standby(const Node *statement) {
-    Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
-    if (!read_snapshot_head(seen))
-        seen->valid = false;
+    const Snapshot *seen = snapshot_head();
     ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                     errmsg("cannot execute %s in a read-only transaction", // as PostgreSQL says it
                            CreateCommandName(const_cast<Node *>(statement))),
@@ -100,7 +98,7 @@ void require_lease(const Node *statement) {
     if (lease_holds())
         return;
     char *what = psprintf("execute %s", CreateCommandName(const_cast<Node *>(statement)));
-    fence_check(what);
+    refuse_write_without_lease(what);
     pfree(what);
 }
 
@@ -145,8 +143,6 @@ void before_read(const Node *statement) {
     wait_until_settled(statement);
     fence_read();
 }
-
-// ---- executor --------------------------------------------------------------------------------------------
 
 // ---- functions -------------------------------------------------------------------------------------------
 
@@ -337,7 +333,7 @@ bool takes_advisory_lock(Oid function) {
         return;
     if (applies()) {
         if (!lease_holds())
-            fence_check(psprintf("execute %s()", get_func_name(object)));
+            refuse_write_without_lease(psprintf("execute %s()", get_func_name(object)));
         fence_this_transaction();
     }
     if (takes_session_advisory_lock(object))

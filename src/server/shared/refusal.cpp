@@ -65,8 +65,7 @@ void nap() {
 bool wait_until(bool (*open)(), int limit_ms, Snapshot *seen) {
     uint64 end = boot_now_ns() + static_cast<uint64>(limit_ms) * ns_per_ms;
     while (!open()) {
-        if (!read_snapshot_head(seen))
-            seen->valid = false;
+        read_snapshot_head(seen);
         if (other_primary_known(seen) || boot_now_ns() >= end)
             return false;
         nap();

@@ -72,7 +72,9 @@ void require_library() {
 namespace {
 
 bool read_part(Snapshot *out, size_t bytes) {
-    if (!shared || !shared->snapshot.read(out, bytes) || !out->valid)
+    if (!shared || !shared->snapshot.read(out, bytes))
+        out->valid = false;
+    if (!out->valid)
         return false;
     make_readable(out->reason);
     make_readable(out->failover_reason);
@@ -107,6 +109,12 @@ bool read_snapshot(Snapshot *out) {
 
 bool read_snapshot_head(Snapshot *out) {
     return read_part(out, offsetof(Snapshot, members));
+}
+
+const Snapshot *snapshot_head() {
+    auto *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
+    read_snapshot_head(seen);
+    return seen;
 }
 
 SlotTable read_slots() {

@@ -460,8 +460,10 @@ void create_shared();
 void require_library();         // raises an ERROR if there is no `shared`
 void make_readable(char *text); // bytes that are no character in this database's encoding become question marks
 // Copies of what others write, with readable texts.  False: none was ever written, or the writer is stuck.
+// The snapshot is then not `valid`.
 bool read_snapshot(Snapshot *out);
 bool read_snapshot_head(Snapshot *out);                     // all but members and links: for those who wait
+const Snapshot *snapshot_head();                            // the same in palloc'd memory, for the texts of an error
 SlotTable read_slots();                                     // may throw
 bool post_manager_note(const char *code, const char *text); // manager worker only; false: no room
 void remind_postmaster();                                   // that a worker is missing

@@ -109,6 +109,20 @@ ValidWal scan_wal(XLogRecPtr start, WalPosition upto) {
     return scan.result;
 }
 
+XLogRecPtr end_of_record(XLogRecPtr start) {
+    uint32 length = 0; // its first field, which never crosses a page
+    if (!read_wal_file({GetWALInsertionTimeLine(), start}, &length, sizeof(length)) || length < SizeOfXLogRecord)
+        return PG_UINT64_MAX;
+    XLogRecPtr at = start;
+    for (uint64 left = MAXALIGN64(length);;) {
+        const uint64 space = XLOG_BLCKSZ - at % XLOG_BLCKSZ;
+        if (left <= space)
+            return at + left;
+        left -= space;
+        at += space + page_header_size(at + space);
+    }
+}
+
 // The insert position is where the next record begins, which may be behind a page header.
 XLogRecPtr end_of_last_record() {
     const XLogRecPtr next = GetXLogInsertRecPtr();

@@ -26,6 +26,9 @@ struct ValidWal {
 // May ereport(ERROR).
 ValidWal scan_wal(XLogRecPtr start, WalPosition upto);
 
+// The end of the flushed record that begins at `start` on this primary. It is UINT64_MAX if it cannot be read.
+XLogRecPtr end_of_record(XLogRecPtr start);
+
 // The end of the last record that this primary has inserted, flushed or not.
 XLogRecPtr end_of_last_record();
 
