@@ -21,11 +21,6 @@ PG_FUNCTION_INFO_V1(ha_backup_status);
 PG_FUNCTION_INFO_V1(ha_backup_runs);
 PG_FUNCTION_INFO_V1(ha_second_backup_status);
 PG_FUNCTION_INFO_V1(ha_second_backup_runs);
-PGDLLEXPORT Datum ha_backup_record(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_backup_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_backup_runs(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_second_backup_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_second_backup_runs(PG_FUNCTION_ARGS);
 }
 
 #include <algorithm>

@@ -28,7 +28,6 @@ extern "C" {
 #include "utils/guc.h"
 
 PG_FUNCTION_INFO_V1(ha_backup_probe);
-PGDLLEXPORT Datum ha_backup_probe(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

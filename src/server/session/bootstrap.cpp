@@ -76,7 +76,6 @@ void check_peers() {
 
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_bootstrap);
-PGDLLEXPORT Datum ha_bootstrap(PG_FUNCTION_ARGS);
 }
 
 Datum ha_bootstrap(PG_FUNCTION_ARGS) {

@@ -10,8 +10,6 @@ extern "C" {
 
 PG_FUNCTION_INFO_V1(ha_report_damage);
 PG_FUNCTION_INFO_V1(ha_clear_damage);
-PGDLLEXPORT Datum ha_report_damage(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_clear_damage(PG_FUNCTION_ARGS);
 }
 
 Datum ha_report_damage(PG_FUNCTION_ARGS) {

@@ -29,9 +29,6 @@ extern "C" {
 PG_FUNCTION_INFO_V1(ha_data_files);
 PG_FUNCTION_INFO_V1(ha_page_digests);
 PG_FUNCTION_INFO_V1(ha_flush_wal);
-PGDLLEXPORT Datum ha_data_files(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_page_digests(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_flush_wal(PG_FUNCTION_ARGS);
 }
 
 #include <fcntl.h>

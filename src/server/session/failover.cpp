@@ -111,8 +111,6 @@ Reply elect_by_order() {
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_failover);
 PG_FUNCTION_INFO_V1(ha_failover_check);
-PGDLLEXPORT Datum ha_failover(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_failover_check(PG_FUNCTION_ARGS);
 }
 
 Datum ha_failover(PG_FUNCTION_ARGS) {

@@ -43,9 +43,6 @@ extern "C" {
 PG_FUNCTION_INFO_V1(ha_invite);
 PG_FUNCTION_INFO_V1(ha_join);
 PG_FUNCTION_INFO_V1(ha_set_replication_tls);
-PGDLLEXPORT Datum ha_set_replication_tls(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_invite(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_join(PG_FUNCTION_ARGS);
 }
 
 #include <algorithm>

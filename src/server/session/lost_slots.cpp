@@ -10,7 +10,6 @@ extern "C" {
 #include "utils/builtins.h"
 
 PG_FUNCTION_INFO_V1(ha_forget_slot);
-PGDLLEXPORT Datum ha_forget_slot(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

@@ -53,8 +53,6 @@ bool is_done(const Snapshot *snapshot, const void *asked) {
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_fence);
 PG_FUNCTION_INFO_V1(ha_unfence);
-PGDLLEXPORT Datum ha_fence(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_unfence(PG_FUNCTION_ARGS);
 }
 
 Datum ha_fence(PG_FUNCTION_ARGS) {

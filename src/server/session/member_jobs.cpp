@@ -15,9 +15,7 @@ extern "C" {
 #include "utils/guc.h"
 
 PG_FUNCTION_INFO_V1(ha_reinit);
-PGDLLEXPORT Datum ha_reinit(PG_FUNCTION_ARGS);
 PG_FUNCTION_INFO_V1(ha_set_replication_password);
-PGDLLEXPORT Datum ha_set_replication_password(PG_FUNCTION_ARGS);
 }
 
 Datum ha_reinit(PG_FUNCTION_ARGS) {

@@ -258,12 +258,6 @@ PG_FUNCTION_INFO_V1(ha_switchover_check);
 PG_FUNCTION_INFO_V1(ha_pause);
 PG_FUNCTION_INFO_V1(ha_resume);
 PG_FUNCTION_INFO_V1(ha_remove_member);
-PGDLLEXPORT Datum ha_switchover(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_request_switchover(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_switchover_check(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_pause(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_resume(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_remove_member(PG_FUNCTION_ARGS);
 }
 
 // The session's own server restarts as a standby some milliseconds later: the answer leaves before.

@@ -31,9 +31,6 @@ extern "C" {
 PG_FUNCTION_INFO_V1(ha_grant_operator);
 PG_FUNCTION_INFO_V1(ha_set_voter);
 PG_FUNCTION_INFO_V1(ha_drill_table);
-PGDLLEXPORT Datum ha_grant_operator(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_set_voter(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_drill_table(PG_FUNCTION_ARGS);
 }
 
 #include <algorithm>

@@ -32,8 +32,6 @@ extern "C" {
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_transaction_token);
 PG_FUNCTION_INFO_V1(ha_transaction_outcome);
-PGDLLEXPORT Datum ha_transaction_token(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_transaction_outcome(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

@@ -29,7 +29,6 @@ extern "C" {
 
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_wait_for);
-PGDLLEXPORT Datum ha_wait_for(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

@@ -10,7 +10,6 @@ extern "C" {
 #include "utils/builtins.h"
 
 PG_FUNCTION_INFO_V1(ha_rejoin);
-PGDLLEXPORT Datum ha_rejoin(PG_FUNCTION_ARGS);
 }
 
 Datum ha_rejoin(PG_FUNCTION_ARGS) {

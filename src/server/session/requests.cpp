@@ -39,9 +39,6 @@ extern "C" {
 PG_FUNCTION_INFO_V1(ha_request_challenge);
 PG_FUNCTION_INFO_V1(ha_authorize_request);
 PG_FUNCTION_INFO_V1(ha_run_request);
-PGDLLEXPORT Datum ha_request_challenge(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_authorize_request(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_run_request(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

@@ -15,7 +15,6 @@ extern "C" {
 #include "utils/tuplestore.h"
 
 PG_FUNCTION_INFO_V1(ha_resource_status);
-PGDLLEXPORT Datum ha_resource_status(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

@@ -32,8 +32,6 @@ extern "C" {
 
 PG_FUNCTION_INFO_V1(ha_restart);
 PG_FUNCTION_INFO_V1(ha_restart_status);
-PGDLLEXPORT Datum ha_restart(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_restart_status(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {

@@ -112,8 +112,6 @@ bool in_force(const Snapshot *snapshot, const void *wanted) {
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_set);
 PG_FUNCTION_INFO_V1(ha_setting_status);
-PGDLLEXPORT Datum ha_set(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_setting_status(PG_FUNCTION_ARGS);
 }
 
 Datum ha_set(PG_FUNCTION_ARGS) {

@@ -41,15 +41,6 @@ PG_FUNCTION_INFO_V1(ha_health_status);
 PG_FUNCTION_INFO_V1(ha_fitness_status);
 PG_FUNCTION_INFO_V1(ha_is_primary);
 PG_FUNCTION_INFO_V1(ha_primary);
-PGDLLEXPORT Datum ha_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_cluster_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_link_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_event_log(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_slot_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_health_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_fitness_status(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_is_primary(PG_FUNCTION_ARGS);
-PGDLLEXPORT Datum ha_primary(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {
