@@ -19,11 +19,8 @@ extern "C" {
 #include "utils/tuplestore.h"
 
 PG_FUNCTION_INFO_V1(ha_routed_session_status);
-PGDLLEXPORT Datum ha_routed_session_status(PG_FUNCTION_ARGS);
 PG_FUNCTION_INFO_V1(ha_pool_status);
-PGDLLEXPORT Datum ha_pool_status(PG_FUNCTION_ARGS);
 PG_FUNCTION_INFO_V1(ha_pooled_backend_status);
-PGDLLEXPORT Datum ha_pooled_backend_status(PG_FUNCTION_ARGS);
 }
 
 namespace pg_ha {
