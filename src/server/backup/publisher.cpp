@@ -101,8 +101,7 @@ void Publisher::send_event() {
         return;
     backup_state->note.write(events_.front());
     events_.pop_front();
-    if (Latch *manager = shared->manager_latch)
-        SetLatch(manager);
+    wake_latch(shared->manager_latch);
 }
 
 Problem Publisher::observe_primary(const pg_ha::Snapshot &cluster, double now) {

@@ -12,7 +12,6 @@ extern "C" {
 #include "postmaster/interrupt.h"
 #include "storage/lock.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 }
 
 #include <openssl/sha.h>
@@ -77,11 +76,7 @@ void emit(int level, const std::string &message, const std::string &detail, cons
 }
 
 void pause_ms(long ms) {
-    guarded([ms] {
-        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, PG_WAIT_EXTENSION);
-        ResetLatch(MyLatch);
-        CHECK_FOR_INTERRUPTS();
-    });
+    guarded([ms] { sleep_on_latch(ms); });
     if (ShutdownRequestPending)
         throw BackendError(ERRCODE_ADMIN_SHUTDOWN, "the server is shutting down");
 }

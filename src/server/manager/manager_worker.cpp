@@ -47,7 +47,6 @@ extern "C" {
 #include "storage/ipc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
-#include "utils/wait_event.h"
 }
 
 #include <algorithm>
@@ -186,9 +185,7 @@ long wait_for_effect(uint64 now, bool backends_told) {
     if (sync_rule_in_effect(rule.value, rule.since, &pid) && backends_told) {
         rule.complained_at = 0;
         pg_atomic_write_u32(&shared->sync_done, rule.version);
-        Latch *node = shared->node_latch;
-        if (node)
-            SetLatch(node);
+        wake_latch(shared->node_latch);
         return idle_ms;
     }
     if (now - rule.signalled_at >= signal_again_after)
@@ -258,9 +255,7 @@ void pg_ha_manager_main(Datum) {
             remind_postmaster();
             timeout = std::min(timeout, node_missing_ms);
         }
-        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout, PG_WAIT_EXTENSION);
-        ResetLatch(MyLatch);
-        CHECK_FOR_INTERRUPTS();
+        sleep_on_latch(timeout);
         if (ConfigReloadPending) {
             ConfigReloadPending = false;
             ProcessConfigFile(PGC_SIGHUP);

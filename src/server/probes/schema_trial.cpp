@@ -234,9 +234,7 @@ bool wait_for_trial_child(pid_t child, const TrialProgress &progress) {
         if (boot_now_ns() > deadline)
             is_killed = kill(child, SIGKILL) == 0;
         guarded([] {
-            (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, trial_poll_ms, PG_WAIT_EXTENSION);
-            ResetLatch(MyLatch);
-            CHECK_FOR_INTERRUPTS();
+            sleep_on_latch(trial_poll_ms);
             exit_if_database_is_wanted();
         });
     }

@@ -211,8 +211,7 @@ long schedule_login_repair() {
 [[gnu::hot]] void await_login_repair(UtilityCall &call) {
     if (changes_members_role(call.planned->utilityStmt) && MyBackendType == B_BACKEND && may_repair_login()) {
         const uint32 wanted = want_login_check();
-        if (Latch *manager = shared->manager_latch)
-            SetLatch(manager);
+        wake_latch(shared->manager_latch);
         const uint64 end = boot_now_ns() + repair_wait_ns;
         while (static_cast<int32>(pg_atomic_read_u32(&config_state->login_checks_done) - wanted) < 0 &&
                boot_now_ns() < end)

@@ -40,8 +40,7 @@ bool wait_for(bool (*condition)(uint32), uint32 request, bool interruptible = tr
             return false;
         if (interruptible)
             CHECK_FOR_INTERRUPTS();
-        if (Latch *node = shared->node_latch)
-            SetLatch(node);
+        wake_latch(shared->node_latch);
     }
     pg_read_barrier();
     return true;

@@ -9,6 +9,7 @@
 #include "token.hpp"
 
 #include "shared/errcodes.hpp"
+#include "shared/shmem.hpp"
 
 extern "C" {
 #include "access/transam.h"
@@ -17,14 +18,12 @@ extern "C" {
 #include "access/xlogrecovery.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/procarray.h"
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
-#include "utils/wait_event.h"
 }
 
 extern "C" {
@@ -92,9 +91,7 @@ Datum ha_wait_for(PG_FUNCTION_ARGS) {
         if (GetCurrentTimestamp() >= end)
             ereport(ERROR, (errcode(errcode_not_replayed), errmsg("this server does not have the transaction yet"),
                             errhint("Read on the primary, or on another standby.")));
-        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
-        ResetLatch(MyLatch);
-        CHECK_FOR_INTERRUPTS();
+        sleep_on_latch(look_again_ms);
     }
     EnsurePortalSnapshotExists();
     PG_RETURN_VOID();

@@ -223,8 +223,7 @@ Datum ha_authorize_request(PG_FUNCTION_ARGS) {
     const Authorization authorization{digest_of(request), request_deadline_ns(snapshot)};
     AuthorizationBoard &board = shared->authorizations;
     board.own[pg_atomic_fetch_add_u32(&board.next, 1) % board.own.size()].write(authorization);
-    if (Latch *node = shared->node_latch)
-        SetLatch(node);
+    wake_latch(shared->node_latch);
     PG_RETURN_TEXT_P(cstring_to_text(request.user));
 }
 

@@ -60,6 +60,8 @@ extern "C" {
 #undef PG_MODULE_MAGIC // the short form leaves name and version out, of which C++ compilers warn
 #define PG_MODULE_MAGIC PG_MODULE_MAGIC_EXT(.name = "pg_ha", .version = "2.0")
 #define ProcessWalRcvInterrupts() CHECK_FOR_INTERRUPTS()
+#else
+#define ProcessStartupProcInterrupts HandleStartupProcInterrupts
 #endif
 
 #if PG_VERSION_NUM < 190000

@@ -101,8 +101,7 @@ void write_event(const EventRow *row) {
     slot->number = number;
     pg_write_barrier();
     pg_atomic_write_u64(&shared->events_written, number);
-    if (Latch *latch = shared->events_latch)
-        SetLatch(latch);
+    wake_latch(shared->events_latch);
     if (strcmp(row->to_role, "primary") == 0 && strcmp(row->from_role, "primary") != 0)
         pg_atomic_fetch_add_u64(&shared->promotions, 1);
     if (row->old_primary[0] != '\0' && row->length_ms >= 0) { // now: a count of the events that are still there would fall one day

@@ -12,9 +12,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 }
 
 #include <algorithm>
@@ -57,9 +55,7 @@ void nap() {
     const uint64 now = boot_now_ns();
     const uint64 turn = std::clamp(pg_atomic_read_u64(&shared->last_look_ns) + between_looks_ns, now + ns_per_ms, now + nap_ns_max);
     pg_atomic_write_u64(&shared->last_look_ns, turn);
-    (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, static_cast<long>((turn - now) / ns_per_ms), PG_WAIT_EXTENSION);
-    ResetLatch(MyLatch);
-    CHECK_FOR_INTERRUPTS();
+    sleep_on_latch(static_cast<long>((turn - now) / ns_per_ms));
 }
 
 bool wait_until(bool (*open)(), int limit_ms, Snapshot *seen) {

@@ -18,6 +18,7 @@ extern "C" {
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
+#include "utils/wait_event.h"
 }
 
 #include <ctime>
@@ -51,6 +52,12 @@ void create_shared() {
     shared->slot_exchange.own.use(notes, slot_capacity());
     shared->slot_exchange.heard.use(notes + slot_capacity(), slot_capacity());
     shared->slots.use(reinterpret_cast<SlotRow *>(notes + 2 * slot_capacity()), slot_capacity());
+}
+
+void sleep_on_latch(long ms) {
+    (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+    CHECK_FOR_INTERRUPTS();
 }
 
 void require_library() {
@@ -135,9 +142,7 @@ bool post_manager_note(const char *code, const char *text) {
     strlcpy(note->text, text, sizeof(note->text));
     pg_write_barrier();
     pg_atomic_write_u32(&shared->manager_notes_written, written + 1);
-    Latch *node = shared->node_latch;
-    if (node)
-        SetLatch(node);
+    wake_latch(shared->node_latch);
     return true;
 }
 

@@ -452,11 +452,18 @@ struct Shared {
 
 extern Shared *shared; // null when not preloaded, or with pg_ha.mode = observe
 
+// For one of the workers' latches above, which is null while that worker does not run.
+inline void wake_latch(Latch *latch) {
+    if (latch != nullptr)
+        SetLatch(latch);
+}
+
 // shmem.cpp
 // For hooks.cpp.
 void request_shared();
 void create_shared();
 
+void sleep_on_latch(long ms);   // a wake-up ends it early; may raise (interrupts)
 void require_library();         // raises an ERROR if there is no `shared`
 void make_readable(char *text); // bytes that are no character in this database's encoding become question marks
 // Copies of what others write, with readable texts.  False: none was ever written, or the writer is stuck.

@@ -87,15 +87,9 @@ constexpr int feedback_catalog_offset = 17;
 
 bool is_subscriber() { return shared->fence.is_armed() && IsLogicalWorker(); }
 
-void wake_node_worker() {
-    Latch *latch = shared->node_latch;
-    if (latch)
-        SetLatch(latch);
-}
-
 void count(pg_atomic_uint32 *counter) {
     pg_atomic_fetch_add_u32(counter, 1);
-    wake_node_worker();
+    wake_latch(shared->node_latch);
 }
 
 // Last thing a walreceiver does: whatever ended it, nothing may stay marked as under way.  Its end
@@ -107,7 +101,7 @@ void at_exit(int, Datum) {
     if (shared->gate.admits(connection_version))
         count(&shared->streams_failed);
     forget_unreplayed_stream();
-    wake_node_worker();
+    wake_latch(shared->node_latch);
     drop_fork_copy();
     cancel_restore();
     release_relay_mailbox();
@@ -193,7 +187,7 @@ WalReceiverConn *gated_connect(const ConnectRequest &request) {
     pg_atomic_write_u32(&shared->restored_by, 0);
     check_local_wal();
     shared->gate.settle_wal();
-    wake_node_worker();
+    wake_latch(shared->node_latch);
     connection_version = wait_for_upstream(&upstream);
     shared->gate.note_connection(connection_version);
     pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
@@ -274,7 +268,7 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
         note_piece();
         pg_atomic_write_u32(&shared->stream_active, 1);
         forget_stream_error();
-        wake_node_worker();
+        wake_latch(shared->node_latch);
     }
     return streaming;
 }

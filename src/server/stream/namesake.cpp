@@ -25,11 +25,9 @@ extern "C" {
 #include "pgstat.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
-#include "storage/latch.h"
 #include "storage/spin.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 }
 
 #include <csignal>
@@ -85,9 +83,7 @@ void end_walsender(int pid, uint64 now) {
 
 void take_a_moment() {
     InvalidateCatalogSnapshot(); // or the replay of a promotion waits for this process, which waits for the promotion
-    (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, poll_ms, PG_WAIT_EXTENSION);
-    ResetLatch(MyLatch);
-    CHECK_FOR_INTERRUPTS();
+    sleep_on_latch(poll_ms);
 }
 
 } // namespace

@@ -90,8 +90,7 @@ bool append_relayed_wal() {
         appended = true;
         last = mailbox.last;
         mailbox.change(RelayMailbox::taken, RelayMailbox::written);
-        if (Latch *latch = shared->node_latch)
-            SetLatch(latch);
+        wake_latch(shared->node_latch);
     }
     if (appended)
         pg_atomic_write_u32(&shared->restored_by, static_cast<uint32>(MyProcPid));

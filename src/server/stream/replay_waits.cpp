@@ -9,6 +9,7 @@
 // The wrappers run in the startup process. No object here has a destructor.
 #include "replay_waits.hpp"
 
+#include "shared/compat.hpp"
 #include "shared/own_limits.hpp"
 #include "shared/shmem.hpp"
 
@@ -51,11 +52,7 @@ void pause_replay_briefly() {
     pgstat_report_wait_start(PG_WAIT_EXTENSION);
     pg_usleep(replay_wait_us);
     pgstat_report_wait_end();
-#if PG_VERSION_NUM >= 180000
     ProcessStartupProcInterrupts();
-#else
-    HandleStartupProcInterrupts();
-#endif
 }
 
 // ---- tablespaces ----
@@ -128,8 +125,7 @@ void wait_for_limits(const xl_parameter_change &primary) {
     if (std::ranges::equal(needed, running_limits(), std::less_equal()))
         return;
     shared->replay_needs_limits.write(needed);
-    if (Latch *latch = shared->node_latch)
-        SetLatch(latch);
+    wake_latch(shared->node_latch);
     for (;;)
         pause_replay_briefly();
 }

@@ -147,9 +147,7 @@ void assign(const char *value, void *extra) {
     pg_atomic_write_u64(&my_report->value_hash, hash_of(value));
     pg_write_barrier();
     pg_atomic_write_u64(&my_report->assigned_ns, boot_now_ns());
-    Latch *manager = shared ? shared->manager_latch : nullptr;
-    if (manager)
-        SetLatch(manager);
+    wake_latch(shared ? shared->manager_latch : nullptr);
 }
 
 void unregister(int, Datum) {

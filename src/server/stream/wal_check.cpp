@@ -9,6 +9,7 @@
 // No object here has a destructor.
 #include "wal_check.hpp"
 
+#include "shared/compat.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/timeline_files.hpp"
 #include "shared/wal_files.hpp"
@@ -48,13 +49,8 @@ void check_end_of_replay() {
     if (PromoteIsTriggered() && !replay_is_complete(replay_position(), wal_state().promotion_needs)) {
         pg_atomic_write_u32(&shared->replay_fell_short, 1);
         for (;;) {
-            if (Latch *latch = shared->node_latch)
-                SetLatch(latch);
-#if PG_VERSION_NUM >= 180000
+            wake_latch(shared->node_latch);
             ProcessStartupProcInterrupts();
-#else
-            HandleStartupProcInterrupts();
-#endif
             pg_usleep(restart_poll_us);
         }
     }
