@@ -216,10 +216,7 @@ void run_worker() {
         if (keeper.is_unused() && !worker_is_wanted())
             return;
         guarded([] {
-            (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, worker_tick_ms,
-                            PG_WAIT_EXTENSION);
-            ResetLatch(MyLatch);
-            CHECK_FOR_INTERRUPTS();
+            sleep_on_latch(worker_tick_ms);
             if (ConfigReloadPending) {
                 ConfigReloadPending = false;
                 ProcessConfigFile(PGC_SIGHUP);
@@ -237,8 +234,7 @@ void share_worker(const Guest &guest) { worker_guest = guest; }
 void wake_worker() {
     pg_atomic_write_u64(&config_state->worker_wanted_until_ns, boot_now_ns() + stay_after_change_ns);
     pg_atomic_fetch_add_u32(&config_state->changes, 1);
-    if (Latch *manager = shared->manager_latch)
-        SetLatch(manager);
+    wake_latch(shared->manager_latch);
 }
 
 void require_worker() {

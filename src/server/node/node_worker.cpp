@@ -370,8 +370,7 @@ void NodeWorker::write_status() {
 void NodeWorker::look_for_rejoins(bool away) {
     if (pg_atomic_exchange_u32(&shared->members_away, away) == (away ? 1u : 0u))
         return;
-    if (Latch *latch = shared->manager_latch)
-        SetLatch(latch);
+    wake_latch(shared->manager_latch);
 }
 
 void NodeWorker::reload() {

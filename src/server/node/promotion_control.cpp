@@ -38,8 +38,7 @@ PromotionControl::Result PromotionControl::poll_postgres(Instant now) {
     const Promotion::Outcome outcome = promotion_.poll(now);
     if (outcome == Promotion::Outcome::pending)
         return {};
-    if (Latch *latch = shared->manager_latch)
-        SetLatch(latch); // the manager worker requests a checkpoint
+    wake_latch(shared->manager_latch); // the manager worker requests a checkpoint
     return {outcome, {promotion_.failure()}};
 }
 

@@ -88,8 +88,7 @@ void publish_heard_slots(const Status &status) {
     if (heard.head.primary != before.head.primary || heard.head.is_named_successor != before.head.is_named_successor ||
         !std::ranges::equal(heard.rows, before.rows, {}, &SlotNote::key, &SlotNote::key)) {
         hurry_slot_pass();
-        if (Latch *worker = shared->slot_exchange.worker_latch)
-            SetLatch(worker);
+        wake_latch(shared->slot_exchange.worker_latch);
     }
     before = std::move(heard);
 }

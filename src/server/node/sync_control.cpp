@@ -50,8 +50,7 @@ void SyncControl::write(const ApplySync &sync) {
     SyncNames names = {};
     strlcpy(names, standby_names(sync).c_str(), sizeof(names));
     written_version_ = shared->sync_wanted.write(names);
-    if (Latch *latch = shared->manager_latch)
-        SetLatch(latch);
+    wake_latch(shared->manager_latch);
 }
 
 void SyncControl::poll(std::deque<Event> &events) {

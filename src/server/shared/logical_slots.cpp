@@ -97,8 +97,7 @@ bool end_consumer(pid_t user) { return BackendPidGetProc(user) != nullptr && kil
 
 void hurry_slot_pass() {
     pg_atomic_fetch_add_u32(&shared->slot_exchange.changes, 1);
-    if (Latch *manager = shared->manager_latch)
-        SetLatch(manager);
+    wake_latch(shared->manager_latch);
 }
 
 } // namespace pg_ha
