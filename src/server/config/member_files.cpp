@@ -230,13 +230,9 @@ Lines read_lines() {
         lines.push_back(std::move(line));
     std::span<config_generic *> settings;
     guarded([&settings] { settings = all_settings(); });
-    for (const config_generic *setting : settings) {
-        if (setting->source != PGC_S_ARGV)
-            continue;
-        const char *value = nullptr;
-        guarded([&] { value = GetConfigOption(setting->name, false, false); });
-        lines.push_back({lower_case(setting->name), value != nullptr ? value : "", Origin::command_line});
-    }
+    for (const config_generic *setting : settings)
+        if (setting->source == PGC_S_ARGV)
+            lines.push_back({lower_case(setting->name), running_value(setting->name), Origin::command_line});
     return lines;
 }
 

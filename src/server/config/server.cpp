@@ -91,6 +91,12 @@ const config_generic *setting_named(const std::string &name) {
     return found;
 }
 
+std::string running_value(const std::string &name) {
+    const char *value = nullptr;
+    guarded([&] { value = GetConfigOption(name.c_str(), true, false); });
+    return value != nullptr ? value : "";
+}
+
 std::unique_ptr<pg_ha::Snapshot> cluster_snapshot() {
     auto snapshot = std::make_unique<pg_ha::Snapshot>();
     guarded([&] { read_snapshot(snapshot.get()); });

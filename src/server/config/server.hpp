@@ -56,6 +56,9 @@ void pause_ms(long ms);
 // In any case; null if this process has no such setting.
 const config_generic *setting_named(const std::string &name);
 
+// The value that this process has, without a unit. It is empty if there is no such setting.
+std::string running_value(const std::string &name);
+
 // Its member_count is 0 if there is none yet.
 std::unique_ptr<pg_ha::Snapshot> cluster_snapshot();
 std::vector<MemberRow> data_members();

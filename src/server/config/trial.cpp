@@ -79,11 +79,8 @@ void report_trial() {
     register_placeholder_worker("pg_ha scanner");
     raise_on_failure([] {
         Fields fields = {missing_workers_key, std::to_string(missing_workers().count)};
-        for (const std::string &name : examined_settings()) {
-            const char *value = nullptr;
-            guarded([&] { value = GetConfigOption(name.c_str(), true, false); });
-            fields.insert(fields.end(), {name, value != nullptr ? value : ""});
-        }
+        for (const std::string &name : examined_settings())
+            fields.insert(fields.end(), {name, running_value(name)});
         write_scratch_file(values_file, pack(fields));
     });
 }
@@ -216,12 +213,6 @@ Needs member_needs() {
     const Fields row = query_catalogs(counts.c_str()).at(0);
     return {static_cast<long>(data_members().size()), std::stol(row[0]), std::stol(row[1]), std::stol(row[2]),
             is_used_by_routers(5 * second_ns)};
-}
-
-std::string running_value(const char *name) {
-    const char *value = nullptr;
-    guarded([&] { value = GetConfigOption(name, false, false); });
-    return value != nullptr ? value : "";
 }
 
 // The running server returns its own share at the restart, so only the growth has to be available now.

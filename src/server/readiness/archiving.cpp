@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "archiving.hpp"
 
+#include "config/server.hpp"
 #include "core/retention.hpp"
 #include "repository/repository.hpp"
 #include "shared/entry.hpp"
@@ -10,7 +11,6 @@
 
 extern "C" {
 #include "access/xlog.h"
-#include "utils/guc.h"
 }
 
 #include <algorithm>
@@ -24,15 +24,14 @@ namespace {
 constexpr std::uint32_t rounds_per_repository_test = 3;
 
 const char *why_settings_prevent_archiving() {
-    const char *library = nullptr;
-    guarded([&library] { library = GetConfigOption("archive_library", false, false); });
+    const std::string library = config::running_value("archive_library");
     const std::string_view repository = guc_backup_repository;
     const std::string_view command = XLogArchiveCommand;
     if (!XLogArchivingActive())
         return repository.empty() ? nullptr : "backups are set up, but archive_mode is off until a restart";
-    if (library[0] == '\0' && command.empty())
+    if (library.empty() && command.empty())
         return "archive_mode is on, but archive_command is empty";
-    if (!repository.empty() && (library[0] != '\0' || command.find(repository) == std::string_view::npos))
+    if (!repository.empty() && (!library.empty() || command.find(repository) == std::string_view::npos))
         return "its archive_command or archive_library is not that of the backups";
     return nullptr;
 }

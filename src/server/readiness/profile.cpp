@@ -92,20 +92,15 @@ void profile_rules(Round &round, const std::vector<config::Fields> &rules) {
     put_entry(round, "pg_ident.conf", text_of(mappings));
 }
 
-std::string value_of_setting(const char *name) {
-    const char *found = nullptr;
-    guarded([&] { found = GetConfigOption(name, true, false); });
-    return found != nullptr ? found : "";
-}
-
 // Revocation lists are renewed on one host after the other, so only their presence counts. With ssl_sni, pg_hosts.conf
 // names the files.
 void profile_tls(Round &round, const std::vector<config::Fields> &rules) {
-    if (value_of_setting("ssl") != "on" || value_of_setting("ssl_sni") == "on")
+    if (config::running_value("ssl") != "on" || config::running_value("ssl_sni") == "on")
         return;
     const bool demands_certificates = std::ranges::any_of(
         rules, [](const config::Fields &rule) { return rule[hba_method].find("clientcert=") != std::string::npos; });
-    const auto tls = client_tls_of_files(value_of_setting("ssl_cert_file"), value_of_setting("ssl_ca_file"), "");
+    const auto tls =
+        client_tls_of_files(config::running_value("ssl_cert_file"), config::running_value("ssl_ca_file"), "");
     if (!tls)
         return;
     put_entry(round, "ssl_cert_file", tls->issuer);
@@ -113,7 +108,7 @@ void profile_tls(Round &round, const std::vector<config::Fields> &rules) {
         return;
     put_entry(round, "ssl_ca_file", text_of(tls->authority_keys));
     put_entry(round, "ssl_crl_file",
-              (value_of_setting("ssl_crl_file") + value_of_setting("ssl_crl_dir")).empty() ? "" : "set");
+              (config::running_value("ssl_crl_file") + config::running_value("ssl_crl_dir")).empty() ? "" : "set");
 }
 
 // A time in the future comes from another clock, and proves nothing.
@@ -137,7 +132,7 @@ void profile_settings(Round &round) {
         // profile_tls() compares what these files contain.
         if (!is_custom && name.starts_with("ssl_") && name.ends_with("_file"))
             continue;
-        const std::string value = value_of_setting(setting->name);
+        const std::string value = config::running_value(setting->name);
         if (!is_custom)
             put_entry(round, name, name == "pg_ha.router_key_file" ? own_router_keys() : normalized(name, value));
         else if (!value.empty() && !name.starts_with("pg_ha.") && !is_ignored(name))

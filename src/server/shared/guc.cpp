@@ -11,6 +11,7 @@
 #include "guc.hpp"
 #include "sessions.hpp"
 #include "compat.hpp"
+#include "entry.hpp"
 #include "replaced_files.hpp"
 
 extern "C" {
@@ -118,28 +119,14 @@ char secret_file_path[MAXPGPATH];
 char derived_router_key_path[MAXPGPATH];
 
 // Check hooks are called by PostgreSQL, so a failing allocation must not leave them as an exception.
-bool node_name_fits(const char *name) noexcept {
-    try {
-        return valid_node_name(name);
-    } catch (...) {
-        return false;
-    }
+template <class Check> bool passes(const Check &check) {
+    bool passed = false;
+    (void)run_cpp([&] { passed = check(); });
+    return passed;
 }
 
-bool peers_fit(const char *text) noexcept {
-    try {
-        return parse_peers(text, 7432).has_value();
-    } catch (...) {
-        return false;
-    }
-}
-
-bool tags_fit(const char *text) noexcept {
-    try {
-        return parse_tags(text).has_value();
-    } catch (...) {
-        return false;
-    }
+bool node_name_fits(const char *name) {
+    return passes([name] { return valid_node_name(name); });
 }
 
 bool check_node_name(char **value, void **, GucSource) {
@@ -158,7 +145,7 @@ bool check_zone(char **value, void **, GucSource) {
 }
 
 bool check_peers(char **value, void **, GucSource) {
-    if (peers_fit(*value))
+    if (passes([value] { return parse_peers(*value, 7432).has_value(); }))
         return true;
     GUC_check_errhint("Write a list such as 'db1.example.com:7432, 10.0.0.2:7432, [2001:db8::3]:7432'.");
     return false;
@@ -180,27 +167,11 @@ bool check_tags(char **value, void **, GucSource) {
         GUC_check_errhint("Use fewer or shorter tags.");
         return false;
     }
-    if (tags_fit(*value))
+    if (passes([value] { return parse_tags(*value).has_value(); }))
         return true;
     GUC_check_errdetail("A tag name may contain only letters, digits, _ and -, and may appear only once.");
     GUC_check_errhint("Write a list such as 'noloadbalance, datacenter=ams'.");
     return false;
-}
-
-bool check_state_directory(char **value, void **, GucSource) {
-    if ((*value)[0] == '\0')
-        return true;
-    if (!is_absolute_path(*value)) {
-        GUC_check_errhint("Specify an absolute path.");
-        return false;
-    }
-    canonicalize_path(*value);
-    if (DataDir && path_is_prefix_of_path(DataDir, *value)) {
-        GUC_check_errdetail("pg_basebackup would clone it and pg_rewind would overwrite it there.");
-        GUC_check_errhint("Choose a directory outside the data directory, on storage that survives a restart.");
-        return false;
-    }
-    return true;
 }
 
 bool check_absolute_path(char **value, void **, GucSource) {
@@ -211,6 +182,17 @@ bool check_absolute_path(char **value, void **, GucSource) {
         return false;
     }
     canonicalize_path(*value);
+    return true;
+}
+
+bool check_state_directory(char **value, void **extra, GucSource source) {
+    if (!check_absolute_path(value, extra, source))
+        return false;
+    if (DataDir && path_is_prefix_of_path(DataDir, *value)) {
+        GUC_check_errdetail("pg_basebackup would clone it and pg_rewind would overwrite it there.");
+        GUC_check_errhint("Choose a directory outside the data directory, on storage that survives a restart.");
+        return false;
+    }
     return true;
 }
 
