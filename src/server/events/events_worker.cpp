@@ -12,15 +12,14 @@
 #include "tls_files.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/pmsignal.h"
-#include "utils/guc.h"
 #include "utils/wait_event.h"
 }
 
@@ -99,11 +98,9 @@ extern "C" PGDLLEXPORT void pg_ha_events_main(Datum);
 
 void pg_ha_events_main(Datum) {
     using namespace pg_ha;
-    pqsignal(SIGHUP, SignalHandlerForConfigReload);
-    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
     pqsignal(SIGQUIT, on_quit);
     pqsignal(SIGCHLD, on_child);
-    BackgroundWorkerUnblockSignals();
+    accept_worker_signals();
     before_shmem_exit(leave, 0);
     shared->events_latch = MyLatch;
     while (!ShutdownRequestPending && !quits && PostmasterIsAlive()) {
@@ -114,10 +111,7 @@ void pg_ha_events_main(Datum) {
         watch_tls_files();
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH, timeout, PG_WAIT_EXTENSION);
         ResetLatch(MyLatch);
-        if (ConfigReloadPending) {
-            ConfigReloadPending = false;
-            ProcessConfigFile(PGC_SIGHUP);
-        }
+        reload_if_requested();
     }
     stop_hooks();
     keep_last_words();

@@ -229,10 +229,8 @@ void leave(int, Datum) {
 
 void pg_ha_manager_main(Datum) {
     using namespace pg_ha;
-    pqsignal(SIGHUP, SignalHandlerForConfigReload);
-    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
     pqsignal(SIGINT, PG_SIG_IGN); // there is no query to cancel, and the default would end the worker
-    BackgroundWorkerUnblockSignals();
+    accept_worker_signals();
     BackgroundWorkerInitializeConnection(nullptr, nullptr, 0); // shared catalogs only; also takes part in barriers
     lift_transaction_timeout();
     before_shmem_exit(leave, 0);
@@ -256,10 +254,7 @@ void pg_ha_manager_main(Datum) {
             timeout = std::min(timeout, node_missing_ms);
         }
         sleep_on_latch(timeout);
-        if (ConfigReloadPending) {
-            ConfigReloadPending = false;
-            ProcessConfigFile(PGC_SIGHUP);
-        }
+        reload_if_requested();
     }
     finish_stop_despite_waiting_commits();
     proc_exit(1); // 1: start again if somebody terminated us; at a stop the postmaster does not

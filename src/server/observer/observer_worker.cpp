@@ -12,13 +12,13 @@
 #include "shared/member_addresses.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 #include "catalog/pg_control.h"
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "replication/walreceiver.h"
 #include "storage/dsm.h"
@@ -26,7 +26,6 @@ extern "C" {
 #include "storage/latch.h"
 #include "storage/pg_shmem.h"
 #include "storage/proc.h"
-#include "utils/guc.h"
 #include "utils/ps_status.h"
 #include "utils/wait_event.h"
 }
@@ -153,19 +152,13 @@ extern "C" PGDLLEXPORT void pg_ha_observer_main(Datum);
 
 void pg_ha_observer_main(Datum) {
     using namespace pg_ha;
-    pqsignal(SIGHUP, SignalHandlerForConfigReload);
-    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
-    BackgroundWorkerUnblockSignals();
+    accept_worker_signals();
     on_proc_exit(leave, 0);
     const uint64 life = static_cast<uint64>(GetCurrentTimestamp()); // PostgreSQL starts this worker once
     while (!ShutdownRequestPending || !postmaster_stops()) {
         ShutdownRequestPending = false; // it was meant for this worker alone, which has no reason to end
-        if (ConfigReloadPending) {
-            ConfigReloadPending = false;
-            ProcessConfigFile(PGC_SIGHUP);
-            if (child.peers != guc_peers)
-                leave(0, 0);
-        }
+        if (reload_if_requested() && child.peers != guc_peers)
+            leave(0, 0);
         keep_child();
         tell(look_at_server(life));
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, guc_heartbeat_interval_ms, PG_WAIT_EXTENSION);

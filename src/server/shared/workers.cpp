@@ -5,6 +5,7 @@
 
 extern "C" {
 #include "postmaster/bgworker_internals.h"
+#include "postmaster/interrupt.h"
 }
 
 namespace pg_ha {
@@ -52,6 +53,20 @@ bool collect_worker(BackgroundWorkerHandle **handle) {
         return false;
     pfree(*handle);
     *handle = nullptr;
+    return true;
+}
+
+void accept_worker_signals() {
+    pqsignal(SIGHUP, SignalHandlerForConfigReload);
+    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
+    BackgroundWorkerUnblockSignals();
+}
+
+bool reload_if_requested() {
+    if (!ConfigReloadPending)
+        return false;
+    ConfigReloadPending = false;
+    ProcessConfigFile(PGC_SIGHUP);
     return true;
 }
 

@@ -26,6 +26,12 @@ bool start_worker(const char *name, const char *function, BackgroundWorkerHandle
 // Returns true if that worker has ended. The handle is then freed, and null.
 bool collect_worker(BackgroundWorkerHandle **handle);
 
+// SIGHUP then asks for a reload, and SIGTERM for the end of the worker's loop. A worker sets its other handlers first.
+void accept_worker_signals();
+
+// Returns true if it has reloaded the settings. It may raise.
+bool reload_if_requested();
+
 // For a worker that has connected to a database. The site's transaction_timeout, from PostgreSQL 17, would end it.
 void lift_transaction_timeout();
 
