@@ -217,10 +217,7 @@ void run_worker() {
             return;
         guarded([] {
             sleep_on_latch(worker_tick_ms);
-            if (ConfigReloadPending) {
-                ConfigReloadPending = false;
-                ProcessConfigFile(PGC_SIGHUP);
-            }
+            reload_if_requested();
         });
     }
 }
@@ -277,9 +274,7 @@ long keep_worker() {
 
 void pg_ha_config_main(Datum) {
     using namespace pg_ha;
-    pqsignal(SIGHUP, SignalHandlerForConfigReload);
-    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
-    BackgroundWorkerUnblockSignals();
+    accept_worker_signals();
     BackgroundWorkerInitializeConnection(config::home_database, nullptr, BGWORKER_BYPASS_ALLOWCONN);
     SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
     lift_transaction_timeout();

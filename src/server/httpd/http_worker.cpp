@@ -21,10 +21,10 @@
 #include "shared/sample_store.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
@@ -243,17 +243,12 @@ extern "C" PGDLLEXPORT void pg_ha_http_main(Datum);
 
 void pg_ha_http_main(Datum) {
     using namespace pg_ha;
-    pqsignal(SIGHUP, SignalHandlerForConfigReload);
-    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
     pqsignal(SIGCHLD, wake);
-    BackgroundWorkerUnblockSignals();
+    accept_worker_signals();
     HttpWorker &worker = *new HttpWorker;
     while (!ShutdownRequestPending) {
-        if (ConfigReloadPending) {
-            ConfigReloadPending = false;
-            ProcessConfigFile(PGC_SIGHUP);
+        if (reload_if_requested())
             worker.renew = true;
-        }
         reap(worker);
         if (worker.renew)
             renew(worker);

@@ -18,6 +18,7 @@
 #include "shared/wake_sources.hpp"
 #include "shared/wal_files.hpp"
 #include "slot_copies.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -253,9 +254,7 @@ void failover_slots_of_member() {
 
 void pg_ha_subscribers_main(Datum) {
     using namespace pg_ha;
-    pqsignal(SIGHUP, SignalHandlerForConfigReload);
-    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
-    BackgroundWorkerUnblockSignals();
+    accept_worker_signals();
     BackgroundWorkerInitializeConnection(nullptr, nullptr, 0); // releasing a slot needs an entry in the process array
     before_shmem_exit([](int, Datum) { shared->slot_exchange.worker_latch = nullptr; }, 0);
     shared->slot_exchange.worker_latch = MyLatch;
@@ -264,10 +263,7 @@ void pg_ha_subscribers_main(Datum) {
         ConditionVariableCancelSleep();
         ResetLatch(MyLatch);
         CHECK_FOR_INTERRUPTS();
-        if (ConfigReloadPending) {
-            ConfigReloadPending = false;
-            ProcessConfigFile(PGC_SIGHUP);
-        }
+        reload_if_requested();
     }
     confirm_last_wal();
     proc_exit(1); // 1: start again if somebody terminated us
