@@ -5,14 +5,12 @@
 #include "shared/compat.hpp"
 
 extern "C" {
-#include "access/genam.h"
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
-#include "utils/snapmgr.h"
 }
 
 #include <algorithm>
@@ -37,26 +35,6 @@ enum RunColumn : std::uint8_t {
 };
 
 Oid runs_relation() { return config::extension_view_with("restorable_from"); }
-
-// Calls visit(relation, tuple, values) for each row that is committed now, or is this transaction's. No value is null.
-template <class Visit> void scan_runs(Oid store, const Visit &visit) {
-    guarded([&] {
-        Relation relation = table_open(store, AccessShareLock);
-        if (RelationGetDescr(relation)->natts != run_columns)
-            elog(ERROR, "ha_backup_store has unexpected columns");
-        PushActiveSnapshot(GetLatestSnapshot());
-        SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, GetActiveSnapshot(), 0, nullptr);
-        while (HeapTuple tuple = systable_getnext(scan)) {
-            Datum values[run_columns];
-            bool nulls[run_columns];
-            heap_deform_tuple(tuple, RelationGetDescr(relation), values, nulls);
-            visit(relation, tuple, values);
-        }
-        systable_endscan(scan);
-        PopActiveSnapshot();
-        table_close(relation, AccessShareLock);
-    });
-}
 
 void insert_run(Oid store, const Run &run) {
     guarded([&] {
@@ -89,7 +67,7 @@ Runs stored_runs() {
     const Oid store = runs_relation();
     if (!OidIsValid(store))
         return runs;
-    scan_runs(store, [&runs](Relation, HeapTuple, const Datum *values) {
+    config::scan_view(store, run_columns, [&runs](Relation, HeapTuple, const Datum *values) {
         const std::optional<Kind> kind = kind_named(TextDatumGetCString(values[kind_column]));
         const std::optional<Outcome> outcome = outcome_named(TextDatumGetCString(values[outcome_column]));
         if (!kind || !outcome)
@@ -119,11 +97,11 @@ void store_run(Run run) {
                               ERRCODE_UNDEFINED_TABLE);
     guarded([store] { LockRelationOid(store, ExclusiveLock); });
     run.number = 1;
-    scan_runs(store, [&run](Relation, HeapTuple, const Datum *values) {
+    config::scan_view(store, run_columns, [&run](Relation, HeapTuple, const Datum *values) {
         run.number = std::max<std::int64_t>(run.number, DatumGetInt64(values[number_column]) + 1);
     });
     const std::vector<std::int64_t> obsolete = obsolete_runs(stored_runs(), run);
-    scan_runs(store, [&obsolete](Relation relation, HeapTuple tuple, const Datum *values) {
+    config::scan_view(store, run_columns, [&obsolete](Relation relation, HeapTuple tuple, const Datum *values) {
         if (std::ranges::count(obsolete, DatumGetInt64(values[number_column])) > 0)
             simple_heap_delete(relation, &tuple->t_self);
     });

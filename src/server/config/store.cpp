@@ -84,27 +84,9 @@ Oid find_materialized_view(Oid extension, const char *column) {
     return found;
 }
 
-// Calls visit(relation, tuple, values) for each row that is committed now, or is this transaction's. It may raise.
-template <class Visit> void scan_store(const Visit &visit) {
-    const Oid store = store_relation();
-    if (!OidIsValid(store))
-        return;
-    guarded([&] {
-        Relation relation = table_open(store, AccessShareLock);
-        if (RelationGetDescr(relation)->natts != store_columns)
-            elog(ERROR, "ha_config_store has unexpected columns");
-        PushActiveSnapshot(GetLatestSnapshot());
-        SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, GetActiveSnapshot(), 0, nullptr);
-        while (HeapTuple tuple = systable_getnext(scan)) {
-            Datum values[store_columns];
-            bool nulls[store_columns];
-            heap_deform_tuple(tuple, RelationGetDescr(relation), values, nulls);
-            visit(relation, tuple, values);
-        }
-        systable_endscan(scan);
-        PopActiveSnapshot();
-        table_close(relation, AccessShareLock);
-    });
+void scan_store(const VisitRow &visit) {
+    if (const Oid store = store_relation(); OidIsValid(store))
+        scan_view(store, store_columns, visit);
 }
 
 Version newest_number_and_id() {
@@ -160,6 +142,25 @@ Oid extension_view_with(const char *column) {
 }
 
 Oid store_relation() { return extension_view_with("undo_to"); }
+
+void scan_view(Oid view, int columns, const VisitRow &visit) {
+    guarded([&] {
+        Relation relation = table_open(view, AccessShareLock);
+        if (RelationGetDescr(relation)->natts != columns)
+            elog(ERROR, "%s has unexpected columns", RelationGetRelationName(relation));
+        PushActiveSnapshot(GetLatestSnapshot());
+        SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, GetActiveSnapshot(), 0, nullptr);
+        while (HeapTuple tuple = systable_getnext(scan)) {
+            Datum values[MaxHeapAttributeNumber];
+            bool nulls[MaxHeapAttributeNumber];
+            heap_deform_tuple(tuple, RelationGetDescr(relation), values, nulls);
+            visit(relation, tuple, values);
+        }
+        systable_endscan(scan);
+        PopActiveSnapshot();
+        table_close(relation, AccessShareLock);
+    });
+}
 
 std::string extension_schema() {
     const char *name = nullptr;

@@ -9,6 +9,11 @@
 
 #include "server.hpp"
 
+#include <functional>
+
+struct HeapTupleData;
+struct RelationData;
+
 namespace pg_ha::config {
 
 struct StoredVersion {
@@ -24,6 +29,11 @@ struct StoredVersion {
 // The extension's materialized view that has this column. InvalidOid if this database has no pg_ha, or one before 1.2.
 Oid extension_view_with(const char *column);
 Oid store_relation();
+
+// Visits each row of such a view that is committed now, or is this transaction's. No value is null. `visit` may raise.
+using VisitRow = std::function<void(RelationData *view, HeapTupleData *row, const Datum *values)>;
+void scan_view(Oid view, int columns, const VisitRow &visit);
+
 // The extension's schema, quoted for SQL.
 std::string extension_schema();
 // Throws a Refusal in any database but postgres.
