@@ -67,8 +67,6 @@ struct Receiver {
     uint64 give_up = 0;
 };
 
-void set(const char *name, const std::string &value) { ::setenv(name, value.c_str(), 1); }
-
 Snapshot present; // what the next command is told about the cluster
 
 // The snapshot of a primary that was frozen still names it as the primary. Only the lease proves that it is.
@@ -89,21 +87,20 @@ bool command_must_wait(const ServerEvent &event) {
 }
 
 pid_t start_command(const ServerEvent &event, const std::string &id, bool) {
-    const Snapshot &now = present;
-    set("PG_HA_EVENT", event_line(event));
-    set("PG_HA_EVENT_ID", id);
-    set("PG_HA_CODE", event.code);
-    set("PG_HA_REASON", event.reason);
-    set("PG_HA_CAUSE", to_string(event.cause));
-    set("PG_HA_TERM", std::to_string(event.term));
-    set("PG_HA_OLD_PRIMARY", event.old_primary);
-    set("PG_HA_NEW_PRIMARY", event.new_primary);
-    set("PG_HA_NODE", guc_node_name);
-    set("PG_HA_ROLE_NOW", now.role);
-    set("PG_HA_PRIMARY_NOW", now.primary_name);
-    set("PG_HA_PRIMARY_HOST", now.primary_host);
-    set("PG_HA_PRIMARY_PORT", now.primary_port == 0 ? "" : std::to_string(now.primary_port));
-    return run_shell(guc_hook_command);
+    return run_shell(guc_hook_command,
+                     {"PG_HA_EVENT=" + event_line(event),
+                      "PG_HA_EVENT_ID=" + id,
+                      "PG_HA_CODE=" + event.code,
+                      "PG_HA_REASON=" + event.reason,
+                      "PG_HA_CAUSE=" + std::string(to_string(event.cause)),
+                      "PG_HA_TERM=" + std::to_string(event.term),
+                      "PG_HA_OLD_PRIMARY=" + event.old_primary,
+                      "PG_HA_NEW_PRIMARY=" + event.new_primary,
+                      "PG_HA_NODE=" + std::string(guc_node_name),
+                      "PG_HA_ROLE_NOW=" + std::string(present.role),
+                      "PG_HA_PRIMARY_NOW=" + std::string(present.primary_name),
+                      "PG_HA_PRIMARY_HOST=" + std::string(present.primary_host),
+                      "PG_HA_PRIMARY_PORT=" + (present.primary_port == 0 ? "" : std::to_string(present.primary_port))});
 }
 
 Receiver hook = {"pg_ha.hook_command", &guc_hook_command, ".told", [](const ServerEvent &) { return true; }, command_must_wait, start_command};

@@ -25,21 +25,11 @@ pid_t asked = 0; // leads a process group of its own; 0: no question is open
 uint64 give_up = 0;
 
 void end_question_at_exit(int, Datum) {
-    archive_forget();
+    if (asked != 0)
+        end_shell(asked);
 }
 
 } // namespace
-
-void archive_forget() {
-    if (asked == 0)
-        return;
-    end_shell(asked);
-    asked = 0;
-}
-
-bool archive_can_be_asked() {
-    return has_restore_command();
-}
 
 bool archive_ask(TimeLineID timeline) {
     static bool registered = false;

@@ -13,7 +13,6 @@ namespace pg_ha {
 
 inline constexpr long archive_poll_ms = 50; // look for the answer so often
 
-bool archive_can_be_asked();           // restore_command is set
 bool archive_ask(TimeLineID timeline); // false: another question is open
 
 // No: or the archive does not answer, which restore_command does not tell apart.
@@ -21,6 +20,5 @@ enum class ArchiveAnswer { pending,
                            yes,
                            no };
 ArchiveAnswer archive_answer();
-void archive_forget(); // the question that is open
 
 } // namespace pg_ha

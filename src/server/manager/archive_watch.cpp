@@ -7,6 +7,7 @@
 #include "archive_watch.hpp"
 
 #include "archive_question.hpp"
+#include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
 
 namespace pg_ha {
@@ -43,7 +44,7 @@ void tell(TimeLineID newest) {
 long watch_archive() {
     const uint64 now = boot_now_ns();
     if (look.asked == 0) {
-        if (!archive_can_be_asked()) {
+        if (!has_restore_command()) {
             tell(0);
             return idle_ms;
         }

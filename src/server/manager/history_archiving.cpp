@@ -25,6 +25,7 @@
 #include "archive_question.hpp"
 #include "archive_status.hpp"
 #include "shared/entry.hpp"
+#include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
 #include "shared/timeline_files.hpp"
 #include "stream/archive_hold.hpp"
@@ -211,7 +212,7 @@ long look_at_answer() {
 
 // Where this server's own history is found, restore_command and archive_command are about the same archive.
 long begin() {
-    if (!archive_can_be_asked()) {
+    if (!has_restore_command()) {
         begin_gap_before(gap.primary);
         return 0;
     }

@@ -8,6 +8,7 @@
 // SIGQUIT is the one handler that acts: orphaned sessions must not commit for another moment.
 #include "wake_sources.hpp"
 #include "shmem.hpp"
+#include "wal_files.hpp"
 
 extern "C" {
 #include "libpq/pqsignal.h"
@@ -105,12 +106,10 @@ void switch_to_immediate_shutdown() { kill(PostmasterPid, immediate_shutdown_sig
 // else to be seen.  Without a stop, SIGTERM came from somebody who wants this worker restarted.
 bool postmaster_stops() {
     char text[4096];
-    const int fd = open("postmaster.pid", O_RDONLY);
-    if (fd < 0)
+    const ssize_t length = read_start_of("postmaster.pid", text, sizeof(text) - 1);
+    if (length < 0)
         return errno == ENOENT; // others, such as too many open files, say nothing
-    const ssize_t length = read(fd, text, sizeof(text) - 1);
-    close(fd);
-    text[length < 0 ? 0 : length] = '\0';
+    text[length] = '\0';
     return strstr(text, "\nstopping") != nullptr;
 }
 

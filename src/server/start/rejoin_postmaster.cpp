@@ -22,6 +22,7 @@
 #include "ports.hpp"
 #include "rejoin.hpp"
 #include "shared/standing.hpp"
+#include "shared/wal_files.hpp"
 #include "start_gate.hpp"
 
 extern "C" {
@@ -31,7 +32,6 @@ extern "C" {
 }
 
 #include <csignal>
-#include <fcntl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -252,10 +252,7 @@ bool only_asks_for_a_setting() {
 }
 
 size_t read_command(char *command, size_t size) {
-    const int fd = open("/proc/self/cmdline", O_RDONLY);
-    const ssize_t length = fd < 0 ? -1 : read(fd, command, size - 1);
-    if (fd >= 0)
-        close(fd);
+    const ssize_t length = read_start_of("/proc/self/cmdline", command, size - 1);
     if (length <= 0 || static_cast<size_t>(length) >= size - 1)
         ereport(FATAL, (errmsg("could not read the command line of this server: %m")));
     command[length] = '\0';
