@@ -3,7 +3,7 @@
 // What pg_ha_router and a server send each other inside PostgreSQL's protocol. docs/protocol-router.md gives the order.
 // No client ever receives one of these messages.
 //
-// No fields() of a released record may change; test/releases/1.2 has their bytes. A release may add a field to
+// No fields() of a released record may change; test/releases/1.6 has their bytes. A release may add a field to
 // appended() if a peer can safely ignore it. It sends a new kind or enum value only to a peer that has announced a
 // capability for it.
 #pragma once

@@ -12,8 +12,8 @@ use PgHaSafety;
 use PgHaWire qw(message simple startup_packet);
 use Test::More;
 
-my %of_1_2 = map { /^(\S+) (\S+)/ ? ($1 => pack 'H*', $2) : () } split /\n/,
-    PgHaCluster::from_tree('test/releases/1.2/router_messages');
+my %of_1_6 = map { /^(\S+) (\S+)/ ? ($1 => pack 'H*', $2) : () } split /\n/,
+    PgHaCluster::from_tree('test/releases/1.6/router_records');
 my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\n");
 my $primary;
 
@@ -38,8 +38,8 @@ sub capabilities_after {
     return $type eq 'h' ? (unpack 'a N/a* N/a* Q>', $body)[3] : "message $type";
 }
 
-my $status = $of_1_2{'Request.status'};
-my $added_since = "\0" x 10;
+my $status = $of_1_6{'Request.status'};
+my $added_since = "\0" x 4;
 is(capabilities_after($status, ''), 0, 'a router of release 1.2 is welcome, without capabilities');
 is(capabilities_after("$status${added_since}more", pack('Q> N', 1 << 63 | 1, 0) . 'more'), 1,
     'a later router with more fields gets the capabilities that both sides have');

@@ -298,26 +298,20 @@ TEST_F(SessionScene, AnExportedSessionIsImportedWhole) {
     EXPECT_FALSE(import_session(bytes.substr(0, bytes.size() - 1), counters));
 }
 
-TEST_F(SessionScene, ASessionThatAnEarlierReleaseHasExportedIsImported) {
+TEST_F(SessionScene, ASessionThatRelease1_6HasExportedIsImported) {
     report(routing::SequenceValue{9, true, 4, 9});
     report(routing::CustomSetting{"app.tenant"});
     ask(parse("s", "WRITE 1") + message('S'));
     const SessionState &expected = session.core().conversation().state();
-    const std::map<std::string, routing::Mobility> mobilities = {
-        {"1.3", {}},
-        {"1.4", {.may_replay = true, .reuses_plans = true}},
-        {"1.6", {.may_replay = true, .ends_with_transaction = true}}};
-    for (const auto &[release, mobility] : mobilities) {
-        SCOPED_TRACE(release);
-        const std::string path = PG_HA_SOURCE_DIR "/test/releases/" + release + "/exported_session";
-        const std::unique_ptr<Session> imported = import_session(os::read_whole_file(path), counters);
-        ASSERT_TRUE(imported);
-        const SessionState &state = imported->core().conversation().state();
-        EXPECT_EQ(state.custom_settings, expected.custom_settings);
-        EXPECT_EQ(state.encoded_sequences(), expected.encoded_sequences());
-        EXPECT_EQ(state.statements.named().at("s").message, expected.statements.named().at("s").message);
-        EXPECT_EQ(imported->core().conversation().mobility(), mobility);
-    }
+    const std::unique_ptr<Session> imported =
+        import_session(os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/1.6/exported_session"), counters);
+    ASSERT_TRUE(imported);
+    const SessionState &state = imported->core().conversation().state();
+    EXPECT_EQ(state.custom_settings, expected.custom_settings);
+    EXPECT_EQ(state.encoded_sequences(), expected.encoded_sequences());
+    EXPECT_EQ(state.statements.named().at("s").message, expected.statements.named().at("s").message);
+    EXPECT_EQ(imported->core().conversation().mobility(),
+              (routing::Mobility{.may_replay = true, .ends_with_transaction = true}));
 }
 
 TEST_F(SessionScene, ALargeAnswerIsNotHeldBack) {

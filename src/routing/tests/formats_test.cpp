@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Router messages and commit marks between releases: 1.2 to 1.6, whose bytes are in test/releases; this one; and
-// a later one, whose records have one more field.
+// Router messages between releases: 1.6, whose bytes are in test/releases; this one; and a later one, whose records
+// have one more field. The WAL can also have the commit marks and reservations of earlier releases.
 #include "routing/commit_mark.hpp"
 #include "samples_1_6.hpp"
 
@@ -40,27 +40,24 @@ std::string bytes_of(const auto &record) {
     return bytes;
 }
 
-// Calls visit(sample, its fields as 1.2 has written them).
+// Calls visit(sample, its fields as 1.6 has written them).
 void for_each_record(auto visit) {
-    const std::map<std::string, std::string> messages = written_by("1.2", "router_messages");
-    const std::map<std::string, std::string> marks = written_by("1.2", "commit_marks");
+    const std::map<std::string, std::string> records = written_by("1.6", "router_records");
     std::size_t count = 0;
-    const auto check = [&](const char *name, const auto &sample, const std::string &bytes) {
+    samples::for_each_record_of_1_6([&]<class Type>(const char *name, const Type &sample) {
         SCOPED_TRACE(name);
         count++;
-        visit(sample, bytes);
-    };
-    samples::for_each_message([&](const char *name, const auto &sample) {
-        EXPECT_EQ(messages.at(name).front(), sample.kind) << name;
-        check(name, sample, messages.at(name).substr(1));
+        std::string theirs = records.at(name);
+        if constexpr (samples::IsMessage<Type>) {
+            EXPECT_EQ(theirs.front(), Type::kind);
+            theirs.erase(0, 1);
+        }
+        visit(sample, theirs);
     });
-    samples::for_each_request([&](const char *name, const Request &sample) { check(name, sample, messages.at(name)); });
-    samples::for_each_mark<CommitMark>(
-        [&](const char *name, const CommitMark &sample) { check(name, sample, marks.at(name)); });
-    EXPECT_EQ(count, messages.size() + marks.size());
+    EXPECT_EQ(count, records.size());
 }
 
-TEST(Release1_2, ItsRecordsAreReadWhole) {
+TEST(Release1_6, ItsRecordsAreReadWhole) {
     for_each_record([]<class Type>(const Type &sample, const std::string &theirs) {
         Type read;
         ASSERT_TRUE(decode_fields(theirs, read));
@@ -69,74 +66,30 @@ TEST(Release1_2, ItsRecordsAreReadWhole) {
 }
 
 // Its decoder ignores the bytes after a record.
-TEST(Release1_2, OurRecordsAndLaterOnesBeginWithItsBytes) {
+TEST(Release1_6, OurRecordsAndLaterOnesBeginWithItsBytes) {
     for_each_record([]<class Type>(const Type &sample, const std::string &theirs) {
         EXPECT_EQ(bytes_of(sample).substr(0, theirs.size()), theirs);
         EXPECT_EQ(bytes_of(Later<Type>{sample, 99}).substr(0, theirs.size()), theirs);
     });
 }
 
-TEST(Release1_2, NoneOfItsFieldsTakesADefault) {
+TEST(Release1_6, OnlyAnAppendedFieldTakesADefault) {
     for_each_record([]<class Type>(const Type & /*sample*/, const std::string &theirs) {
-        for (std::size_t size = 0; size < theirs.size(); size++) {
-            Later<Type> read;
+        Later<Type> read;
+        std::string_view appended = theirs;
+        ASSERT_TRUE(decode_first_fields(appended, read));
+        for (std::size_t size = 0; size < theirs.size() - appended.size(); size++)
             EXPECT_FALSE(decode_fields(std::string_view(theirs).substr(0, size), read)) << size;
-        }
     });
 }
 
-TEST(Release1_2, ItHasNoCapabilities) {
-    const std::map<std::string, std::string> messages = written_by("1.2", "router_messages");
-    Hello hello{.capabilities = own_capabilities};
-    Welcome welcome{.capabilities = own_capabilities};
-    ASSERT_TRUE(decode_message(messages.at("Hello"), hello));
-    ASSERT_TRUE(decode_message(messages.at("Welcome"), welcome));
-    EXPECT_EQ(hello.capabilities, 0U);
-    EXPECT_EQ(welcome.capabilities, 0U);
-}
-
-TEST(Release1_2, EachOfItsReportsIsReadable) {
-    for (const auto &[name, body] : written_by("1.2", "router_messages")) {
-        const bool is_report = name != "Hello" && name != "Resume" && name != "Welcome" && !name.starts_with("Request");
-        EXPECT_EQ(is_readable_report(body), is_report) << name;
-    }
-}
-
-// Calls visit(sample, the same as its release has written it).
-void for_each_record_since_1_3(auto visit) {
-    const auto check_release = [&visit](const std::string &release, auto for_each_sample) {
-        const std::map<std::string, std::string> records = written_by(release, "router_records");
-        std::size_t count = 0;
-        for_each_sample([&](const char *name, const auto &sample) {
-            SCOPED_TRACE(release + " " + name);
-            count++;
-            visit(sample, records.at(name));
-        });
-        EXPECT_EQ(count, records.size()) << release;
-    };
-    check_release("1.3", [](auto check) { samples::for_each_record_of_1_3(check); });
-    check_release("1.4", [](auto check) { samples::for_each_record_of_1_4(check); });
-    check_release("1.6", [](auto check) { samples::for_each_record_of_1_6(check); });
-}
-
-TEST(ReleasesSince1_3, TheirRecordsAreReadWhole) {
-    for_each_record_since_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
-        Type read;
-        if constexpr (samples::IsMessage<Type>)
-            ASSERT_TRUE(decode_message(theirs, read));
-        else
-            ASSERT_TRUE(decode_fields(theirs, read));
-        EXPECT_EQ(bytes_of(read), bytes_of(sample));
+TEST(Release1_6, EachOfItsReportsIsReadable) {
+    const std::map<std::string, std::string> records = written_by("1.6", "router_records");
+    samples::for_each_report_of_1_6([&]<class Type>(const char *name, const Type & /*sample*/) {
+        EXPECT_EQ(is_readable_report(records.at(name)), samples::IsMessage<Type>) << name;
     });
-}
-
-// A PoolReport differs in the length of its nested figures, which are also a sample.
-TEST(ReleasesSince1_3, OurRecordsBeginWithTheirBytes) {
-    for_each_record_since_1_3([]<class Type>(const Type &sample, const std::string &theirs) {
-        if constexpr (!std::same_as<Type, PoolReport>) {
-            EXPECT_EQ(samples::bytes_with_kind(sample).substr(0, theirs.size()), theirs);
-        }
-    });
+    for (const char *name : {"Hello", "Resume", "Welcome", "Request.session"})
+        EXPECT_FALSE(is_readable_report(records.at(name))) << name;
 }
 
 TEST(Release1_6, EachOfItsCapabilitiesIsAnnounced) {
@@ -157,9 +110,25 @@ TEST(Release1_6, ItsNewFieldsAreRead) {
     EXPECT_TRUE(figures.is_paused);
 }
 
+TEST(StoredRecords, TheCommitMarksOfRelease1_2AreReadWhole) {
+    const std::map<std::string, std::string> marks = written_by("1.2", "commit_marks");
+    samples::for_each_mark([&marks](const std::string &name, const CommitMark &sample) {
+        CommitMark read;
+        ASSERT_EQ(read_commit_mark(marks.at(name.substr(name.find('.') + 1)), read), MarkReading::read);
+        EXPECT_EQ(bytes_of(read), bytes_of(sample));
+    });
+}
+
+TEST(StoredRecords, AReservationOfRelease1_3IsReadWhole) {
+    ReservationRecord read;
+    ASSERT_TRUE(decode_fields(written_by("1.3", "reservation").at("ReservationRecord"), read));
+    EXPECT_EQ(bytes_of(read),
+              bytes_of(ReservationRecord{ReservationRecord::format, 5, 10, 0x0102, 0x0304, 2, 3, true}));
+}
+
 TEST(LaterRelease, ItReadsOlderRecordsWithADefault) {
-    for_each_record([]<class Type>(const Type &sample, const std::string &of_1_2) {
-        for (const std::string &older : {of_1_2, bytes_of(sample)}) {
+    for_each_record([]<class Type>(const Type &sample, const std::string &of_1_6) {
+        for (const std::string &older : {of_1_6, bytes_of(sample)}) {
             Later<Type> read{{}, 99};
             ASSERT_TRUE(decode_fields(older, read));
             EXPECT_EQ(bytes_of(read), bytes_of(Later<Type>{sample}));
@@ -168,7 +137,7 @@ TEST(LaterRelease, ItReadsOlderRecordsWithADefault) {
 }
 
 TEST(LaterRelease, ItsRecordsAreReadAsFarAsTheyAreKnown) {
-    for_each_record([]<class Type>(const Type &sample, const std::string & /*of_1_2*/) {
+    for_each_record([]<class Type>(const Type &sample, const std::string & /*of_1_6*/) {
         const std::string later = bytes_of(Later<Type>{sample, 99});
         Type read;
         ASSERT_TRUE(decode_fields(later, read));
