@@ -12,7 +12,7 @@ use Exporter qw(import);
 use IO::Socket::INET;
 use MIME::Base64 qw(decode_base64 encode_base64);
 
-our @EXPORT_OK = qw(message own_address startup_packet simple parse run_prepared extended sync);
+our @EXPORT_OK = qw(message own_address startup_packet router_greeting simple parse run_prepared extended sync);
 
 my $timeout = 60;
 $SIG{PIPE} = 'IGNORE';    ## no critic (RequireLocalizedPunctuationVars)
@@ -24,6 +24,14 @@ sub message { return $_[0] . pack('N', 4 + length($_[1] // '')) . ($_[1] // '');
 sub startup_packet {
     my %parameters = (user => 'postgres', database => 'postgres', @_);
     return message('', pack('N', 3 << 16) . join('', map { "$_\0$parameters{$_}\0" } sort keys %parameters) . "\0");
+}
+
+# The startup packet and the Hello of a router of release 1.6. Takes the fields of a Request in src/routing/messages.hpp,
+# and then a `proof` and startup parameters.
+sub router_greeting {
+    my ($request, %given) = @_;
+    my $hello = pack 'a N/a* N/a* Q>', 'H', $request, delete $given{proof} // '', 0x7d3;
+    return startup_packet(%given, '_pq_.pg_ha_router' => '') . message('h', $hello);
 }
 
 sub simple { return message('Q', "$_[0]\0"); }
