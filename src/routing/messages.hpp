@@ -58,9 +58,12 @@ inline constexpr Capabilities reports_pins = 1024;
 // next request.
 inline constexpr Capabilities finishes_transactions = 2048;
 
-inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets | replays |
-                                                 carries_transactions | reports_lock_waits | stores_statements |
-                                                 reports_pins | finishes_transactions;
+// The eight bits of release 1.6, which tests each of them. A peer that lacks one runs 1.3 or earlier, and is refused.
+inline constexpr Capabilities required_capabilities = 0x7d3;
+
+inline constexpr Capabilities own_capabilities = required_capabilities | finishes_transactions;
+
+inline bool is_too_old(Capabilities peer) { return (peer & required_capabilities) != required_capabilities; }
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -143,8 +146,9 @@ struct Hello {
     std::string_view proof{};   // empty: the router has no key
     Capabilities capabilities = 0;
     std::string_view answer_key{}; // see encrypted_answer.hpp; empty: no commit mark may have rows
+    std::string_view release{};    // such as "2.0"; release 1.6 sends none
     static auto fields(auto &self) { return std::tie(self.request, self.proof); }
-    static auto appended(auto &self) { return std::tie(self.capabilities, self.answer_key); }
+    static auto appended(auto &self) { return std::tie(self.capabilities, self.answer_key, self.release); }
 };
 
 struct NamedValue {
@@ -261,8 +265,9 @@ struct Welcome {
     std::string_view cluster{};
     std::string_view proof{};
     Capabilities capabilities = 0; // those of Hello that the server has too
+    std::string_view release{};    // as in Hello
     static auto fields(auto &self) { return std::tie(self.cluster, self.proof); }
-    static auto appended(auto &self) { return std::tie(self.capabilities); }
+    static auto appended(auto &self) { return std::tie(self.capabilities, self.release); }
 };
 
 struct ListedMember {

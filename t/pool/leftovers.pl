@@ -9,7 +9,7 @@ use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaPool;
 use PgHaShortForm qw(end_short_form);
-use PgHaWire qw(message simple startup_packet);
+use PgHaWire qw(message router_greeting simple);
 use Test::More;
 
 # The servers' user, whom the test becomes next, may be unable to read this clone.
@@ -26,10 +26,8 @@ my $cluster = start_server();
 
 # Returns a connection that has logged in as a pooled backend, and the body of its first routing::Settings.
 sub pooled_backend {
-    my ($capabilities) = @_;
     my $request = pack 'x29 N n x N N x C', 0, 0, 0, 0, 1;
-    my $backend = PgHaWire->dial($cluster->node('london')->{port})->put(startup_packet('_pq_.pg_ha_router' => ''),
-        message('h', 'H' . pack 'N/a* N Q>', $request, 0, 3 | ($capabilities // 0)));
+    my $backend = PgHaWire->dial($cluster->node('london')->{port})->put(router_greeting($request));
     my $settings;
     while ((my ($type, $body) = $backend->next_message) == 2) {
         return ($backend, $settings) if $type eq 'Z';
@@ -46,7 +44,7 @@ sub next_client_after {
     $backend->must($statement);
     my $client = pack 'Q> N N n x N x x N/a* N', 2, 0, 0, 0, 0, $settings, 0;
     my $attach = 'A' . pack 'N/a* N N x N x N x N x Q>', $client, (0) x 6;
-    return ($backend->request(message('C', "Ppg_ha attach\0"), message('h', $attach), simple($query)) =~ s/h; //gr,
+    return ($backend->request(message('C', "Spg_ha attach\0"), message('h', $attach), simple($query)) =~ s/h; //gr,
         $backend->error('M'));
 }
 
@@ -83,26 +81,15 @@ for my $kind (grep { $resets{$_} } @kinds) {
     like((next_client_after($statement, $query))[0], qr/^$expected; /, "the next client does not get $kind");
 }
 
-# -- a backend that stores statements must not drop one that the router does not know
-my $stores_statements = 512;
+# -- a backend must not drop a statement that the router does not know
 for my $case ([ 1, qr/^1; SELECT 1; ready I/ ], [ 0, qr/^FATAL XX000; closed .* has left a prepared statement\z/ ]) {
     my ($known, $expected) = @$case;
-    my ($backend, $settings) = pooled_backend($stores_statements);
+    my ($backend, $settings) = pooled_backend();
     $backend->must('PREPARE p AS SELECT 1');
     my $client = pack 'Q> N N n x N x x N/a* N', 2, 0, 0, 0, 0, $settings, 0;
     my $attach = 'A' . pack 'N/a* x13 C x18 N/a* Q> N', $client, 1, "\0" x 8, 2, $known;
     my $answer = $backend->request(message('C', "Spg_ha attach\0"), message('h', $attach), simple('SELECT 1'));
     like($answer =~ s/h; //gr . ' ' . $backend->error('M'), $expected, "the router knows $known of 1 statements");
-}
-
-# -- a router of release 1.3 parks a statement, and takes it for a client that has another name for it
-{
-    my ($backend) = pooled_backend();
-    $backend->must('PREPARE p AS SELECT 7');
-    my $moves = pack '(N/a*)2', map { pack 'C N/a* x11', @$_ } [ 2, 'p' ], [ 3, 'q' ];
-    my $attach = 'A' . pack 'x18 N/a* x14', $moves;
-    is($backend->request(message('C', "Ppg_ha attach\0"), message('h', $attach), simple('EXECUTE q; EXECUTE p'))
-        =~ s/h; //gr, '7; SELECT 1; ERROR 26000; ready I', 'a parked statement has only its new name');
 }
 
 # -- no hook of the backend sees an object that another session creates

@@ -7,7 +7,7 @@ use warnings;
 use FindBin;
 use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
-use PgHaWire qw(extended message parse run_prepared simple startup_packet sync);
+use PgHaWire qw(extended message parse router_greeting run_prepared simple sync);
 use Test::More;
 
 my $cluster = PgHaCluster->new(nodes => [qw(london paris)], settings => "pg_ha.lease_duration = '20s'\n");
@@ -21,7 +21,6 @@ $cluster->wait_standby_of('paris', 'london');
 sub direct { return PgHaWire->new($cluster->node(shift)->{port}, password => 'secret', @_); }
 my $admin = direct('london')->must('CREATE DATABASE shop', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC',
     'CREATE ROLE staff; GRANT CONNECT ON DATABASE shop TO staff');
-my ($attaches, $reports_lock_waits) = (3, 256);
 
 sub change {
     $admin->must(@_);
@@ -47,20 +46,18 @@ sub admitted_in {
     return { is_repeatable => $is_repeatable, relogin => (qw(accepted over_limit refused))[ $relogin // 0 ] };
 }
 
-# Takes the member, `capabilities`, `pooled` and startup parameters.
+# Takes the member, `pooled` and startup parameters.
 sub routed_backend {
     my ($name, %given) = @_;
     my $request = pack 'x25 C x3 N n x N N x C', $name eq 'paris', 0, 0, 0, 0, delete $given{pooled} // 1;
-    my $hello = 'H' . pack 'N/a* N Q>', $request, 0, delete $given{capabilities} // $attaches | $reports_lock_waits;
-    my $backend = PgHaWire->dial($cluster->node($name)->{port})
-        ->put(startup_packet('_pq_.pg_ha_router' => '', %given), message('h', $hello));
+    my $backend = PgHaWire->dial($cluster->node($name)->{port})->put(router_greeting($request, %given));
     $backend->{password} = 'secret';
     $backend->{reports} = [ reports_of($backend) ];
     return $backend;
 }
 
 sub check_login {
-    return admitted_in(reports_of($_[0]->put(message('C', "Ppg_ha attach\0"), message('h', 'L'), sync)));
+    return admitted_in(reports_of($_[0]->put(message('C', "Spg_ha attach\0"), message('h', 'L'), sync)));
 }
 
 # Returns once the backends have exited.
@@ -180,7 +177,6 @@ is(count_lock_reports($backend, "SELECT $_"), 0, "no report for $_")
 my $free = 'SELECT pg_advisory_lock_shared(9)';
 is(count_lock_reports($backend, "$free; $free"), 1, 'a request has one report');
 is(count_lock_reports(routed_backend('paris'), $free), 1, 'a standby reports too');
-is(count_lock_reports(routed_backend('london', capabilities => $attaches), $free), 0, 'not to a router of release 1.3');
-is(count_lock_reports(routed_backend('london', pooled => 0), $free), 0, 'nor in session mode');
+is(count_lock_reports(routed_backend('london', pooled => 0), $free), 0, 'no report in session mode');
 
 done_testing();

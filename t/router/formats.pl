@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A server meets the formats of other releases: the Hello of an older and of a later router, and commit marks that it
+# A server meets the formats of other releases: the Hello of older and of later routers, and commit marks that it
 # cannot read. The table has no key, so it shows a request that has run twice.
 use strict;
 use warnings;
@@ -33,16 +33,24 @@ sub greet {
         message('h', 'H' . pack('N/a* N/a*', $request, '') . $appended));
 }
 
-sub capabilities_after {
+# Returns the capabilities and the release.
+sub welcome_after {
     my ($type, $body) = greet(@_)->next_message;
-    return $type eq 'h' ? (unpack 'a N/a* N/a* Q>', $body)[3] : "message $type";
+    return $type eq 'h' ? sprintf '%x %s', (unpack 'a N/a* N/a* Q> N/a*', $body)[ 3, 4 ] : "message $type";
 }
 
 my $status = $of_1_6{'Request.status'};
-my $added_since = "\0" x 4;
-is(capabilities_after($status, ''), 0, 'a router of release 1.2 is welcome, without capabilities');
-is(capabilities_after("$status${added_since}more", pack('Q> N', 1 << 63 | 1, 0) . 'more'), 1,
+my $release = $cluster->sql($primary, q{SELECT default_version FROM pg_available_extensions WHERE name = 'pg_ha'});
+is(welcome_after($status, pack 'Q> N', 0x7d3, 0), "7d3 $release", 'a router of release 1.6 is welcome');
+is(welcome_after("$status\0\0\0\0more", pack('Q> N N/a*', 1 << 63 | 0xfd3, 0, '9.0') . 'more'), "fd3 $release",
     'a later router with more fields gets the capabilities that both sides have');
+my %older = ('1.2' => '', '1.3' => pack 'Q> N', 0x53, 0);
+for my $old (sort keys %older) {
+    my $connection = greet($status, $older{$old});
+    is($connection->answer, 'FATAL 08004; closed', "a router of release $old is refused");
+    like($connection->error('M'), qr/^the router runs pg_ha 1\.3 or earlier, .* 1\.6 or later\z/, 'with the reason');
+    like($connection->error('H'), qr/^Update all members and routers to 1\.6 first/, 'and a hint');
+}
 my %offsets = (purpose => 0, splitting => 28);
 for my $field (sort keys %offsets) {
     my $request = "\0" x length $status;

@@ -8,7 +8,7 @@ use warnings;
 use FindBin;
 use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
-use PgHaWire qw(message simple startup_packet sync);
+use PgHaWire qw(message router_greeting simple sync);
 use Test::More;
 
 my $cluster = PgHaCluster->new(nodes => ['london'], files => ['wrong_clock.so'],
@@ -59,9 +59,8 @@ sub exchange {
 sub begin {
     my ($sql, $keys, $user) = @_;
     my $session = PgHaWire->dial($cluster->node('london')->{port});
-    exchange($session, startup_packet(user => $user // 'app',
-        'pg_ha.replay_transactions' => 'keep_keys', '_pq_.pg_ha_router' => ''),
-        message('h', 'H' . pack 'N/a* N Q>', pack('x Q> Q> x23', 1, ++$connections), 0, 1 | 2 | 64));
+    exchange($session, router_greeting(pack('x Q> Q> x23', 1, ++$connections),
+        user => $user // 'app', 'pg_ha.replay_transactions' => 'keep_keys'));
     exchange($session, message('C', "Ppg_ha attach\0"),
         message('h', 'A' . pack 'x36 N/a*', pack 'N N/a*', 1, $keys), sync) if $keys;
     return ($session, exchange($session, simple("BEGIN; $sql")));

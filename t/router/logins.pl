@@ -9,7 +9,7 @@ use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
 use PgHaRouter;
 use PgHaSession;
-use PgHaWire qw(message startup_packet);
+use PgHaWire qw(message router_greeting startup_packet);
 use Test::More;
 
 my $remote = '192.0.2.1';
@@ -109,11 +109,11 @@ kill 'HUP', $keyed->pid;
 $cluster->until_true(60, 'the router has its new certificate', sub { login($keyed, 'app', $strict) eq "app|$remote" });
 pass('SIGHUP loads a new certificate');
 
-# -- claims without the key. The fields are those of Request and Hello in src/routing/messages.hpp.
+# -- claims without the key. The fields are those of Request in src/routing/messages.hpp.
 sub greeting {
     my %claim = (address => '', certificate => '', proof => '', @_);
     my $request = pack 'C a16 x8 x4 N/a* n C N/a*', 0, 'connection', $claim{address}, 1, 1, $claim{certificate};
-    return startup_packet('_pq_.pg_ha_router' => '') . message('h', pack 'a N/a* N/a*', 'H', $request, $claim{proof});
+    return router_greeting($request, proof => $claim{proof});
 }
 sub greet { return PgHaWire->dial($cluster->node($primary)->{port})->put(greeting(@_)); }
 

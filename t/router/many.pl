@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # However many routers are connected, a superuser and a standby can connect. Most of them are played by sockets that
-# send what a router of release 1.2 sends. "scripts/soak many-routers" uses real ones.
+# send what a router sends. "scripts/soak many-routers" uses real ones.
 use strict;
 use warnings;
 use FindBin;
@@ -9,7 +9,7 @@ use lib glob "$FindBin::Bin/../lib/*";
 use List::Util qw(all);
 use PgHaCluster;
 use PgHaRouter;
-use PgHaWire qw(message startup_packet);
+use PgHaWire qw(router_greeting);
 use Test::More;
 
 my $count = 500;
@@ -18,12 +18,8 @@ my $cluster = PgHaCluster->new(settings => "max_connections = 20\npg_ha.lease_du
 $cluster->start_all;
 my $port = $cluster->node('london')->{port};
 
-# The fields are those of Request and Hello in src/routing/messages.hpp.
-sub status_connection {
-    my $request = pack 'C x16 x8 x4 N/a* n C N/a*', 1, '', 0, 0, '';
-    return PgHaWire->dial($port)
-        ->put(startup_packet('_pq_.pg_ha_router' => ''), message('h', pack 'a N/a* N/a*', 'H', $request, ''));
-}
+my $status_request = pack 'C x39', 1;
+sub status_connection { return PgHaWire->dial($port)->put(router_greeting($status_request)); }
 
 sub has_status {
     my ($wire) = @_;

@@ -6,18 +6,18 @@ use warnings;
 use FindBin;
 use lib glob "$FindBin::Bin/../lib/*";
 use PgHaCluster;
-use PgHaWire qw(message startup_packet);
+use PgHaWire qw(router_greeting);
 use Test::More;
 
 my $cluster = PgHaCluster->new(settings => "pg_ha.max_routers = 3\n");
 $cluster->start_first;
 
-# The fields are those of Request and Hello in src/routing/messages.hpp.
+my $status_request = pack 'C x39', 1;
+
 sub ask_from {
     my ($address) = @_;
-    my $request = pack 'C x16 x8 x4 N/a* n C N/a*', 1, '', 0, 0, '';
-    my $wire = PgHaWire->dial($cluster->node('london')->{port}, '127.0.0.1', $address)
-        ->put(startup_packet('_pq_.pg_ha_router' => ''), message('h', pack 'a N/a* N/a*', 'H', $request, ''));
+    my $wire = PgHaWire->dial($cluster->node('london')->{port}, '127.0.0.1', $address);
+    $wire->put(router_greeting($status_request));
     return (join('', $wire->next_message), $wire);
 }
 

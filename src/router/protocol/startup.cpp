@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "startup.hpp"
 
+#include "core/release.hpp"
+
 #include <algorithm>
 
 namespace pg_ha::router {
@@ -129,7 +131,7 @@ std::string greeting(std::string_view parameters, const routing::Request &reques
     std::string encoded;
     routing::encode_fields(encoded, request);
     const std::string proof = channel.key ? routing::router_proof(*channel.key, channel.binding, encoded) : "";
-    put_routing(out, routing::Hello{encoded, proof, routing::own_capabilities, channel.answer_key});
+    put_routing(out, routing::Hello{encoded, proof, routing::own_capabilities, channel.answer_key, library_version});
     return out;
 }
 
@@ -139,9 +141,11 @@ Welcomed read_welcome(const Piece &piece, const Channel &channel) {
     routing::Welcome welcome;
     if (piece.type != routing::message_type || !routing::decode_message(piece.body(), welcome))
         return {.error = Error{"08001", "the server does not accept pg_ha_router", "",
-                               "It needs pg_ha 1.2 or later, with pg_ha.routers = on."}};
+                               "It needs pg_ha 1.6 or later, with pg_ha.routers = on."}};
     if (channel.key && !routing::same_secret(welcome.proof, routing::server_proof(*channel.key, channel.binding)))
         return {.error = Error{"08001", "the server could not prove that it has the router key"}};
+    if (routing::is_too_old(welcome.capabilities))
+        return {.error = Error{"08004", too_old("the server", "1.3 or earlier"), "", too_old_hint}};
     if ((welcome.capabilities & ~routing::own_capabilities) != 0)
         return {.error = Error{"08001", "the server uses a capability that pg_ha_router has not announced", "",
                                "Install the server's release of pg_ha_router."}};

@@ -100,7 +100,6 @@ public:
 
     bool replays_transactions = network.one_in(2);
     bool finishes_transactions = !replays_transactions && !network.one_in(3);
-    bool stores_statements = !network.one_in(3); // release 1.3 does not
     std::uint32_t next_pid = 1000;
 
     // How often a member has refused a session's credentials: by timeline, member, cancel key and kind of backend.

@@ -43,8 +43,7 @@ void Process::greet(std::string_view encoded_request) {
                 each.cancel();
         return exit();
     }
-    report(routing::Welcome{
-        "cluster", "", routing::own_capabilities & ~(database_.stores_statements ? 0 : routing::stores_statements)});
+    report(routing::Welcome{"cluster", "", routing::own_capabilities});
     if (request_.purpose == routing::Purpose::status) {
         stage_ = Stage::status;
         return send_status();

@@ -83,15 +83,5 @@ TEST_F(LockHolder, EndsIfTheReportFollowsAReplay) {
     EXPECT_EQ(received(), "E(57P01)");
 }
 
-TEST_F(LockHolder, GetsNoAnswerToAPingFromAServerThatReportsNoLocks) {
-    database.capabilities &= ~routing::carries_transactions;
-    begin();
-    crash(false);
-    EXPECT_EQ(ask(query("ROLLBACK") + query("BEGIN") + query("")), "CZCZIZ");
-    crash(false);
-    EXPECT_EQ(ask(query("")), "");
-    EXPECT_TRUE(session.core().has_ended());
-}
-
 } // namespace
 } // namespace pg_ha::router::model

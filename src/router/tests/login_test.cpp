@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The startup packet, the proofs of the router key, and SCRAM with the example of RFC 7677.
+#include "core/release.hpp"
 #include "model.hpp"
 #include "os/user_text.hpp"
 
@@ -41,24 +42,33 @@ TEST(Capabilities, TheRouterAnnouncesItsOwn) {
     routing::Hello hello;
     ASSERT_TRUE(routing::decode_message(std::string_view(sent).substr(parse_startup(sent).size + header_bytes), hello));
     EXPECT_EQ(hello.capabilities, routing::own_capabilities);
+    EXPECT_EQ(hello.release, library_version);
+}
+
+Error refusal_of_server_with(routing::Capabilities capabilities) {
+    std::string bytes;
+    put_routing(bytes, routing::Welcome{"cluster", "", capabilities});
+    return read_welcome({routing::message_type, true, true, bytes}, {}).error.value_or(Error{});
 }
 
 TEST(Capabilities, AServerMayUseOnlyThoseThatWereAnnounced) {
-    const auto is_accepted = [](routing::Capabilities capabilities) {
-        std::string bytes;
-        put_routing(bytes, routing::Welcome{"cluster", "", capabilities});
-        return !read_welcome({routing::message_type, true, true, bytes}, {}).error;
-    };
-    EXPECT_TRUE(is_accepted(0));
-    EXPECT_TRUE(is_accepted(routing::own_capabilities));
-    EXPECT_FALSE(is_accepted(routing::Capabilities{1} << 63));
+    EXPECT_EQ(refusal_of_server_with(routing::own_capabilities).sqlstate, "");
+    EXPECT_EQ(refusal_of_server_with(routing::own_capabilities | routing::Capabilities{1} << 63).sqlstate, "08001");
+}
+
+TEST(Capabilities, AServerNeedsEachOneOfRelease1_6) {
+    EXPECT_EQ(refusal_of_server_with(0x7d3).sqlstate, "");
+    for (const routing::Capabilities missing : {1, 2, 16, 64, 128, 256, 512, 1024})
+        EXPECT_EQ(refusal_of_server_with(routing::own_capabilities & ~missing).sqlstate, "08004") << missing;
+    EXPECT_EQ(refusal_of_server_with(0).message, too_old("the server", "1.3 or earlier"));
+    EXPECT_EQ(refusal_of_server_with(0).hint, too_old_hint);
 }
 
 TEST(RouterKey, AServerMustProveTheKeyForThisConnection) {
     const Channel channel{.binding = "this connection", .key = routing::Key{1}};
     const auto is_accepted = [&channel](const std::string &proof) {
         std::string bytes;
-        put_routing(bytes, routing::Welcome{"cluster", proof});
+        put_routing(bytes, routing::Welcome{"cluster", proof, routing::own_capabilities});
         return !read_welcome({routing::message_type, true, true, bytes}, channel).error;
     };
     EXPECT_TRUE(is_accepted(routing::server_proof({1}, "this connection")));

@@ -49,6 +49,7 @@ struct Database {
     std::vector<Commit> wal;
     bool searches_outcomes = true;
     routing::Capabilities capabilities = routing::own_capabilities;
+    bool reports_contracts = true; // a real server leaves out those that are too large
     bool attaches_statements = true;
     std::size_t stored_clients_max = 3;
     std::uint64_t server_start = 1;
@@ -268,7 +269,7 @@ private:
             statements[first] = take_string(body);
             std::string encoded;
             routing::encode(encoded, signature);
-            if (database_.capabilities != 0)
+            if (database_.reports_contracts)
                 routing::encode_fields(encoded, routing::Contract{});
             send('1', encoded);
         } else if (type == 'B' && !statements.contains(first)) {

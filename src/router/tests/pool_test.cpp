@@ -173,8 +173,7 @@ TEST_F(BusyPools, PinnedClientsKeepOneBackendForTheReport) {
 // Sessions that give the same names to different statements, on two backends that fail now and then.
 class SharedBackends {
 public:
-    SharedBackends(unsigned seed, bool applies_statements, routing::Capabilities capabilities) : random_(seed) {
-        database_.capabilities = capabilities;
+    SharedBackends(unsigned seed, bool applies_statements) : random_(seed) {
         database_.attaches_statements = applies_statements;
         for (std::uint64_t key = 1; key <= 6; key++)
             serve(sessions_.emplace_back(startup_of_app(), SessionOptions{.pooled_key = key}, counters_));
@@ -234,9 +233,8 @@ private:
     std::uint64_t logins_ = 0;
 };
 
-int wrong_turns(unsigned seed, bool applies_statements,
-                routing::Capabilities capabilities = routing::own_capabilities) {
-    SharedBackends scene(seed, applies_statements, capabilities);
+int wrong_turns(unsigned seed, bool applies_statements) {
+    SharedBackends scene(seed, applies_statements);
     int wrong = 0;
     for (int turn = 0; turn < 200; turn++)
         wrong += scene.take_turn() ? 0 : 1;
@@ -246,12 +244,6 @@ int wrong_turns(unsigned seed, bool applies_statements,
 TEST(PooledSessions, EachRunsItsOwnStatementOnce) {
     for (unsigned seed = 1; seed <= 20; seed++)
         EXPECT_EQ(wrong_turns(seed, true), 0) << "seed " << seed;
-}
-
-TEST(PooledSessions, SoTheyDoOnBackendsThatStoreNoStatements) {
-    for (unsigned seed = 1; seed <= 20; seed++)
-        EXPECT_EQ(wrong_turns(seed, true, routing::own_capabilities & ~routing::stores_statements), 0)
-            << "seed " << seed;
 }
 
 TEST(PooledSessions, WithoutTheAttachTheyRunOthers) { EXPECT_GT(wrong_turns(1, false), 0); }

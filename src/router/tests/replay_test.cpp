@@ -119,13 +119,6 @@ TEST_F(ReplayScene, AReplayCrashesAtMostTwoBackends) {
     EXPECT_EQ(replays["interrupted"], 1U);
 }
 
-TEST_F(ReplayScene, AServerThatCannotRefuseCommitsGetsNoReplay) {
-    one.begin_with("WRITE 1");
-    one.database.capabilities = 0;
-    one.crash(false);
-    EXPECT_EQ(one.commit(), "E(40001)Z");
-}
-
 AnswerDigest digest_in_pieces(std::string_view answer, std::size_t piece_bytes) {
     AnswerDigest digest;
     Framer frames;

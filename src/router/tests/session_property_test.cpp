@@ -23,7 +23,7 @@ class RandomClient {
 public:
     RandomClient(unsigned seed, bool searches_outcomes, Findings &findings) : random_(seed), findings_(findings) {
         bench_.database.searches_outcomes = searches_outcomes;
-        bench_.database.capabilities = seed % 4 == 0 ? 0 : routing::own_capabilities;
+        bench_.database.reports_contracts = seed % 4 != 0;
     }
 
     void run_session(bool pipelines) {

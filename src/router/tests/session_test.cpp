@@ -42,8 +42,8 @@ TEST_F(SessionScene, AnIdleSessionNeedsNoServerUntilItsNextRequest) {
     EXPECT_EQ(counters.sessions_moved, 1U);
 }
 
-TEST_F(SessionScene, WithRelease1_2AStatementWhoseResultTypesHaveChangedIsLeftOut) {
-    database.capabilities = 0;
+TEST_F(SessionScene, WithoutAContractAStatementWhoseResultTypesHaveChangedIsLeftOut) {
+    database.reports_contracts = false;
     ask(parse("s", "WRITE 1") + message('S'));
     signature++;
     crash(false);
@@ -137,7 +137,7 @@ TEST_F(SessionScene, ARequestIsNotRepeatedAfterAnUnreadableReport) {
 TEST_F(SessionScene, AnUnknownVerdictEndsTheSessionWithoutAnError) {
     lose_answer_of(query("WRITE 1"), false);
     step(0);
-    report(routing::Welcome{"cluster"});
+    report(routing::Welcome{"cluster", "", routing::own_capabilities});
     session.from_server(0, message('R', std::string(4, '\0')));
     report(routing::Outcome{routing::Verdict{3}});
     EXPECT_EQ(settle(), "");

@@ -6,6 +6,7 @@
 
 #include "client_facts.hpp"
 #include "client_pids.hpp"
+#include "core/release.hpp"
 #include "link.hpp"
 #include "router_host.hpp"
 #include "routing/router_key.hpp"
@@ -40,6 +41,13 @@ bool lists_router_option(std::string_view negotiation) {
     ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
                     errmsg("pg_ha_router could not prove its router key"), errdetail("%s", detail),
                     logged != nullptr ? errdetail_log("%s %s.", detail, logged) : 0, errhint("%s", hint)));
+}
+
+[[noreturn]] void refuse_old_router() {
+    char text[128] = "";
+    (void)run_cpp([&text] { strlcpy(text, too_old("the router", "1.3 or earlier").c_str(), sizeof(text)); });
+    ereport(FATAL, (errcode(ERRCODE_SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION), errmsg("%s", text),
+                    errhint("%s", too_old_hint)));
 }
 
 // Returns this server's proof.
@@ -130,13 +138,16 @@ bool accept_router(std::string_view negotiation) {
     }
     // Routers retry these refusals many times a second.
     const int log_level = std::exchange(own_log_level(), PANIC);
+    if (routing::is_too_old(hello.capabilities))
+        refuse_old_router();
     if (request.purpose == routing::Purpose::status && !routed.proven && !admits_some_login())
         ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
                         errmsg("pg_hba.conf admits no login from the host of pg_ha_router"),
                         errhint("Admit that host, or start the router with --key-file.")));
     if (request.purpose == routing::Purpose::status)
         admit_status_connection();
-    send_to_router(routing::Welcome{cluster_of_this_server(), proof, hello.capabilities & routing::own_capabilities});
+    send_to_router(routing::Welcome{cluster_of_this_server(), proof, hello.capabilities & routing::own_capabilities,
+                                    library_version});
     if (request.purpose == routing::Purpose::session)
         refuse_unless_serving();
     own_log_level() = log_level;
