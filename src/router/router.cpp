@@ -221,8 +221,6 @@ private:
         context_.predecessor.emplace(io_, inheritance.handover,
                                      Handover::Handlers{received, [this] { context_.predecessor.reset(); }});
         write_log(LogLevel::info, "", "the new program has taken over the ports");
-        if (reads_own_commits(options_)) // a release before 1.5 does not refuse this update
-            write_log(LogLevel::warning, "", needs_single_program().what());
     }
 
     // ---- shutdown ----

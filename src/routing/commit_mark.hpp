@@ -12,7 +12,7 @@ namespace pg_ha::routing {
 struct CommitMark {
     enum class Kind : std::uint8_t { commit, two_phase, external_effects };
 
-    // Release 1.2 skips a mark of any other format, so none may be written while a member can run that release.
+    // A server that finds a mark of another format takes the outcome for unknown.
     static constexpr std::uint32_t format = 0x68614d31; // "haM1"
     static constexpr std::string_view start_of_every_format = "haM";
 

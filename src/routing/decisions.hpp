@@ -31,15 +31,13 @@ struct SessionPins {
     }
 
     // Returns the fields of the report that follow from the pins.
-    [[nodiscard]] Mobility mobility(bool is_pooled, Capabilities router) const {
+    [[nodiscard]] Mobility mobility(bool is_pooled) const {
         const PinSet pins = after_rollback();
         const auto first_of = [this](PinSet set) {
             return set != 0 ? static_cast<Pin>(std::countr_zero(set)) : of_login;
         };
-        Pin pin = first_of(pins);
+        const Pin pin = first_of(pins);
         const Pin hidden = (bit_of(pin) & pins_of_ticket) != 0 ? first_of(pins & ~pins_of_ticket) : Pin::none;
-        if (holds_transaction_locks && pin == Pin::none && (router & carries_transactions) == 0)
-            pin = Pin::advisory_locks;
         const bool needs_backend = (pins & ~bit_of(Pin::unlogged_tables)) != 0 || of_login != Pin::none;
         return {.pin = pin,
                 .keeps_backend = is_pooled && (needs_backend || has_backend_memory || awaits_second_phase),

@@ -7,7 +7,7 @@
 //   appended()       optional: what later releases have added. A field that is missing keeps its default, and a reader
 //                    ignores the bytes after the last field that it knows.
 //   is_understood()  optional: false if a field has a value on which this release must not act.
-//   is_frozen        optional: release 1.2 nests the record without a length, so it can never grow. Every other record
+//   is_frozen        optional: the record is nested without a length, so it can never grow. Every other record
 //                    has a length where it is a field or a list item.
 //
 // Nothing here allocates or has a destructor, so a backend can use it where ereport() may jump.

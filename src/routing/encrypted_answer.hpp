@@ -2,7 +2,7 @@
 //
 // The end of an answer that has result rows, as a commit mark stores it. Rows may have data that is in no table, so
 // they must never be readable in the WAL. The key is random for each connection, and only its two ends have it. The
-// server that finds the mark passes these bytes on unread, as release 1.2 does with any AnswerEnd::messages.
+// server that finds the mark passes these bytes on unread.
 #pragma once
 
 #include <cstdint>

@@ -26,40 +26,15 @@ inline constexpr std::size_t message_bytes_max = std::size_t{256} * 1024;
 inline constexpr std::size_t hello_bytes_max = std::size_t{32} * 1024;
 inline constexpr std::size_t attach_bytes_max = std::size_t{8} * 1024 * 1024;
 
-// A set of bits. Release 1.2 has none. A bit is never reused.
+// A set of bits. A bit is never reused.
 using Capabilities = std::uint64_t;
 
-// The peer does not act on a message that it cannot read. Release 1.2 skips some, so it must never get a new kind.
-inline constexpr Capabilities refuses_unreadable = 1;
-
-// The server takes Attach, and reports what it needs: the contracts of statements, custom settings and sequence values.
-// It also sends MayDecline and Cancelled, and ExternalEffects for each transaction.
-inline constexpr Capabilities attaches = 2;
-
-// The router resumes a session at once if Unavailable has a ticket.
-inline constexpr Capabilities carries_tickets = 16;
-
-// The server sends NoReplay and SealedKeys, and follows a ReplayPlan.
-inline constexpr Capabilities replays = 64;
-
-// The router ends a session that loses its transaction's locks, and continues a transaction that a ticket carries.
-inline constexpr Capabilities carries_transactions = 128;
-
-// The server sends WaitsForSessionLock. The router also reads Admitted::relogin.
-inline constexpr Capabilities reports_lock_waits = 256;
-
-// A pooled backend follows Attach::statements_of, and sends StatementsForgotten.
-inline constexpr Capabilities stores_statements = 512;
-
-// The router sends Untracked and PoolFigures::pinned_clients. A shared backend leaves its client's pin to that figure.
-inline constexpr Capabilities reports_pins = 1024;
+// The eight bits of release 1.6, which tests each of them. A peer that lacks one runs 1.3 or earlier, and is refused.
+inline constexpr Capabilities required_capabilities = 0x7d3;
 
 // The server follows Attach::locked_since. The router ends an idle session that has lost its transaction only at its
 // next request.
 inline constexpr Capabilities finishes_transactions = 2048;
-
-// The eight bits of release 1.6, which tests each of them. A peer that lacks one runs 1.3 or earlier, and is refused.
-inline constexpr Capabilities required_capabilities = 0x7d3;
 
 inline constexpr Capabilities own_capabilities = required_capabilities | finishes_transactions;
 
@@ -98,9 +73,6 @@ enum class Purpose : std::uint8_t { session, status, cancel };
 // Which of the two backends of a session on the split port.
 enum class Splitting : std::uint8_t { none, primary, standby };
 
-// Without `attaches`, SET of this name to a Settings in hexadecimal replaces the settings of the standby's backend.
-inline constexpr std::string_view settings_parameter = "pg_ha.router_settings";
-
 struct Request {
     Purpose purpose = Purpose::session;
     ConnectionId connection{};
@@ -119,10 +91,10 @@ struct Request {
     // The backend sends Seen, as it always does on the split port.
     bool reports_seen = false;
 
-    // The fields of a ClientFacts. Release 1.2 sends none.
+    // The fields of a ClientFacts.
     std::string_view client_facts{};
 
-    // With `attaches`: the backend may serve other clients of the same role later. It sends Admitted.
+    // The backend may serve other clients of the same role later. It sends Admitted.
     bool pooled = false;
 
     // The router's name for the client's host. It needs no proof, because it only serves the dry run of a switchover.
@@ -181,8 +153,8 @@ struct Settings {
     std::uint32_t database = 0;
     std::uint32_t session_user = 0;
     std::uint32_t current_user = 0;
-    std::string_view values{}; // a list of NamedValue
-    bool has_defaults = false;
+    std::string_view values{};   // a list of NamedValue
+    bool has_defaults = false;   // always true; only release 1.6 reads it
     std::string_view defaults{}; // a list of DefaultValue
     std::string_view roles{};    // a list of SettingRole
 
@@ -365,7 +337,7 @@ struct Cancelled {
     static auto fields(auto &) { return std::tuple<>(); }
 };
 
-// With `attaches`, these reports can come at any time. Like a notice, they are no part of an answer.
+// These reports can come at any time. Like a notice, they are no part of an answer.
 inline bool is_asynchronous_report(std::string_view body) {
     return body.starts_with(Seen::kind) || body.starts_with(Cancelled::kind) ||
            body.starts_with(WaitsForSessionLock::kind) || body.starts_with(LookupResult::kind);
@@ -472,7 +444,7 @@ struct Mobility {
     std::uint32_t idle_timeout_ms = 0;
     std::uint32_t idle_in_transaction_timeout_ms = 0;
 
-    // On the split port: a hash of the server's configuration, as far as results depend on it. Zero means unknown.
+    // On the split port: a hash of the server's configuration, as far as results depend on it.
     std::uint64_t configuration = 0;
 
     // In a pool: the backend has state that no other client may get, or that no other backend would have.
@@ -480,8 +452,7 @@ struct Mobility {
 
     bool may_replay = false; // pg_ha.replay_transactions is "on" or "keep_keys"
 
-    // The session must not outlive its open transaction unnoticed. A router without `carries_transactions` gets
-    // Pin::advisory_locks for that.
+    // The session must not outlive its open transaction unnoticed.
     bool holds_transaction_locks = false;
 
     bool reuses_plans = false; // pg_ha.reuse_plans; otherwise the router sends no lookup
@@ -565,8 +536,7 @@ struct SequencesDiscarded {
     static auto fields(auto &) { return std::tuple<>(); }
 };
 
-// The request may have effects outside the database. That holds until the next idle ReadyForQuery, or without
-// `attaches` for the rest of the connection.
+// The request may have effects outside the database. That holds until the next idle ReadyForQuery.
 struct ExternalEffects {
     static constexpr char kind = 'X';
     static auto fields(auto &) { return std::tuple<>(); }
@@ -610,7 +580,7 @@ struct Outcome {
     bool external_effects = false;
     std::uint64_t request = 0;
     AnswerEnd answer{};
-    bool takes_ticket = false; // the backend fails unless it can redeem the ticket of Resume
+    bool takes_ticket = false; // always true; only release 1.6 reads it
 
     // The ticket carries the open transaction, which continues with the next BEGIN.
     bool continues_transaction = false;
@@ -621,15 +591,12 @@ struct Outcome {
 
 // ---- attaching a session to a backend ----
 
-// The backend reads an Attach after a Close of this portal, which begins no transaction. One that stores statements
-// reads it after a Close of this statement, which costs less.
+// The backend reads an Attach after a Close of this portal, which begins no transaction. A pooled one reads it after
+// a Close of this statement, which costs less.
 inline constexpr std::string_view attach_name = "pg_ha attach";
 
 // It reads an AttachedStatement after a Parse of this text, which is the only way to get an unnamed statement.
 inline constexpr std::string_view unnamed_command = "-- pg_ha_router restores the unnamed statement";
-
-// Without `stores_statements`, a pooled backend keeps so many statements of other clients, without their names.
-inline constexpr std::size_t parked_statements_max = 500;
 
 inline constexpr std::size_t statement_digest_bytes = 32;
 
@@ -640,16 +607,10 @@ inline bool is_ascii_name(std::string_view name) {
 
 struct AttachedStatement {
     static constexpr char kind = 'U';
-    enum class Action : std::uint8_t {
-        define,
-        drop,
-        park,       // it moves to `place`, and replaces the statement there
-        take,       // it returns from there, under this name
-        take_stale, // and its analysis is older than the client's Parse
-    };
+    enum class Action : std::uint8_t { define, drop }; // 2 to 4 are reserved
     Action action = Action::define;
     std::string_view name{};
-    std::uint16_t place = 0;
+    std::uint16_t reserved = 0;
     std::string_view text{};
     bool from_sql = false; // the text is a PREPARE
     std::string_view contract{};
@@ -659,10 +620,10 @@ struct AttachedStatement {
     std::uint64_t version = 0;
 
     static auto fields(auto &self) {
-        return std::tie(self.action, self.name, self.place, self.text, self.from_sql, self.contract);
+        return std::tie(self.action, self.name, self.reserved, self.text, self.from_sql, self.contract);
     }
     static auto appended(auto &self) { return std::tie(self.digest, self.version); }
-    [[nodiscard]] bool is_understood() const { return action <= Action::take_stale && place < parked_statements_max; }
+    [[nodiscard]] bool is_understood() const { return action <= Action::drop; }
 };
 
 // What a backend lacks of a session's state. The server trusts none of it.

@@ -43,7 +43,7 @@ struct CheckLogin {
 
 // What the server would answer if a backend exited, and the router logged in again with that backend's credentials.
 enum class Relogin : std::uint8_t {
-    accepted,   // or the server does not say, as release 1.3
+    accepted,
     over_limit, // the role or database would still be at a connection limit other than 0, or the database is locked
     refused,    // and no other backend's exit would change that
 };

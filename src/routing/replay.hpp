@@ -30,7 +30,7 @@ enum class ReplayObstacle : std::uint8_t {
     different_answer,
     interrupted,
 
-    // The server refuses a generated key in a replay. Release 1.3 reads these as `other`, and passes them on.
+    // The server refuses a generated key in a replay.
     key_not_authentic,
     key_expired,
     key_in_use,
@@ -41,7 +41,7 @@ enum class ReplayObstacle : std::uint8_t {
     key_unverifiable,
     key_snapshot,
 
-    // The server finds this one. Release 1.3 reads it as `other` too.
+    // The server finds this one.
     wait_for_lsn,
 
     // The server finds this one, after Attach::locked_since.

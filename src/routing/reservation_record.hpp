@@ -87,7 +87,7 @@ struct Ticket {
     }
 };
 
-// The payload of an XLOG_NOOP record. Releases before 1.3 ignore it.
+// The payload of an XLOG_NOOP record.
 struct ReservationRecord {
     static constexpr std::uint32_t format = 0x68615231; // "haR1"
 
@@ -103,7 +103,7 @@ struct ReservationRecord {
     std::uint8_t reserved = 0; // the bits of server/session/reservations.hpp
     bool has_ended = false;
 
-    // A list of TableLock. Release 1.3 ignores it, and continues no transaction.
+    // A list of TableLock. The records of release 1.3 end before it.
     std::string_view table_locks{};
 
     static auto fields(auto &self) {

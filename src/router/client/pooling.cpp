@@ -143,7 +143,7 @@ void Pooling::report_to(const ServerPointer &server, ServerPools &pools) {
     std::string reports;
     const auto report_untracked = [&](const Group &group) {
         for (const PooledBackend &backend : group.backends)
-            if (backend.is_untracked && (server->capabilities & routing::reports_pins) != 0)
+            if (backend.is_untracked)
                 put_routing(reports, routing::Untracked{backend.id});
     };
     report_untracked(*pools.unpooled());

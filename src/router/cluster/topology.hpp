@@ -21,7 +21,6 @@ struct Server {
     bool is_listed = false;   // in --hosts; the others were discovered
     bool is_stale = false;    // it gets no new sessions, and is watched only for those that it has
     Contact contact = Contact::none;
-    routing::Capabilities capabilities = 0;
     std::string cluster{};
     std::string name{}; // empty: it has never answered
     std::uint32_t term = 0;

@@ -127,7 +127,6 @@ void Watcher::receive(std::string_view bytes) {
                                 (error->hint.empty() ? "" : "\nHINT: " + error->hint),
                             Contact::none);
             cluster_ = welcomed.cluster;
-            server_->capabilities = welcomed.capabilities;
         } else if (is_unreadable_report(*piece)) {
             return fail("it has sent a message that this release cannot read\n"
                         "HINT: Install the server's release of pg_ha_router.",

@@ -23,7 +23,8 @@ Backend::Backend(std::string_view parameters, const routing::Request &request, L
     : to_server(greeting(parameters, request, login.channel)), stage_(Stage::greeting), id_(login.channel.id),
       answer_key_(login.channel.answer_key), login_(std::make_unique<Login>(std::move(login))),
       is_reader_(request.splitting == routing::Splitting::standby), awaits_outcome_(request.resumes),
-      wants_pooling_(request.pooled), is_read_only_(request.read_only), applied_{request.cancel_key, login_->settings} {
+      is_pooled_(request.pooled), is_read_only_(request.read_only), applied_{request.cancel_key, login_->settings} {
+    applied_.statements.stores = is_pooled_;
     login_->authentication->begin_attempt(login_->channel);
 }
 
@@ -40,9 +41,6 @@ Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
         return take_report(piece);
     if (piece.type == 'Z')
         note_ready(piece);
-    // Only the end of a lost block has a tag.
-    if (may_hide_lost_locks_ && steps_.empty() && (piece.type == 'C' || !in_transaction_))
-        may_hide_lost_locks_ = false;
     has_parsed_ = has_parsed_ || piece.type == '1' || piece.type == 'E'; // a lookup that fails leaves a statement too
     return steps_.empty() ? Event::answer : step_piece(piece);
 }
@@ -91,14 +89,14 @@ Backend::Event Backend::take_report(const Piece &piece) {
         return Event::cancelled;
     else if (body.starts_with(routing::Settings::kind) && is_reader_ && reports_on_client_request())
         applied_.settings.clear();
-    return steps_.empty() && !(takes_attach() && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
+    return steps_.empty() && !routing::is_asynchronous_report(body) ? Event::answer : Event::none;
 }
 
 void Backend::note_ready(const Piece &piece) {
     ready_count_++;
     reports_.waits_for_session_lock = false;
     in_transaction_ = !piece.whole() || piece.body() != "I";
-    if (!in_transaction_ && takes_attach())
+    if (!in_transaction_)
         reports_.external_effects = false;
     note_flushed(reports_.reached.timeline, reports_.reached.lsn);
 }
@@ -118,7 +116,6 @@ Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) 
             return fail(*welcomed.error);
         cluster_ = welcomed.cluster;
         capabilities_ = welcomed.capabilities;
-        applied_.statements.stores = is_pooled() && has(routing::stores_statements);
         stage_ = Stage::login;
     } else if (piece.type == 'E') {
         return fail(read_error(piece.body()));

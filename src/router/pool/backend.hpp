@@ -135,19 +135,12 @@ public:
     [[nodiscard]] bool is_welcomed() const { return stage_ > Stage::greeting; }
     [[nodiscard]] bool is_logged_in() const { return stage_ == Stage::logged_in; }
     [[nodiscard]] bool is_ready() const { return is_logged_in() && steps_.empty(); }
+    [[nodiscard]] bool is_pooled() const { return is_pooled_; }
     [[nodiscard]] bool has(routing::Capabilities capability) const { return (capabilities_ & capability) != 0; }
-    [[nodiscard]] bool takes_attach() const { return has(routing::attaches); }
     [[nodiscard]] bool in_transaction() const { return in_transaction_; }
     [[nodiscard]] bool has_settings_of(const SessionState &state) const { return applied_.settings == state.settings; }
     [[nodiscard]] bool is_resuming() const { return awaits_outcome_; }
     [[nodiscard]] bool was_attached_to(std::uint64_t client) const { return !is_pooled() || applied_.client == client; }
-
-    // True in the block that stands for a lost transaction, on a server before release 1.4. Such a server reports no
-    // transaction's locks, and answers a ping as if nothing was lost.
-    [[nodiscard]] bool may_hide_lost_locks() const { return may_hide_lost_locks_; }
-
-    // A server of release 1.2 cannot change its client.
-    [[nodiscard]] bool is_pooled() const { return takes_attach() && wants_pooling_; }
 
     // True if another client could use it now, as far as the server's side is concerned.
     [[nodiscard]] bool can_be_shared() const;
@@ -200,7 +193,6 @@ private:
 
     // backend_attach.cpp
     void send_attach(const SessionState &state, const AttachOptions &options, HeldStatements::Difference &difference);
-    void send_without_attach(const SessionState &state, bool drops_statements);
     void send_close(char kind, std::string_view name);
     void announce_attach();
     void restore_unnamed(const Statement *statement);
@@ -213,10 +205,9 @@ private:
     std::unique_ptr<Login> login_;
     std::unique_ptr<Error> error_;
     routing::Capabilities capabilities_ = 0;
-    bool may_hide_lost_locks_ = false;
     bool is_reader_ = false;
     bool awaits_outcome_ = false;
-    bool wants_pooling_ = false;
+    bool is_pooled_ = false;
     bool is_read_only_ = false;
     bool in_transaction_ = false;
     bool is_terminating_ = false;

@@ -5,8 +5,6 @@
 
 #include "router/protocol/invariant.hpp"
 
-#include <boost/algorithm/hex.hpp>
-
 #include <algorithm>
 #include <utility>
 
@@ -52,12 +50,9 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     HeldStatements &held = applied_.statements;
     HeldStatements::Difference difference =
         held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements);
-    if (takes_attach())
-        send_attach(state, options, difference);
-    else
-        send_without_attach(state, difference.drops_all);
+    send_attach(state, options, difference);
     for (const HeldStatements::Step &step : difference.steps)
-        prepare_again(step.name, step.action == HeldStatements::Action::define ? statements.find(step.name) : nullptr);
+        prepare_again(step.name, statements.find(step.name));
     // The query drops the unnamed statement, which this transaction may still use.
     if (options.continues_block)
         send_query("BEGIN");
@@ -65,7 +60,6 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
         restore_unnamed(statements.find(""));
         applied_.unnamed = statements.unnamed().version;
     }
-    may_hide_lost_locks_ = options.begins_block && !has(routing::carries_transactions);
     if (options.begins_block)
         send_query("BEGIN");
     else if (options.pipelines && std::ranges::count(steps_, Step::Kind::preparation, &Step::kind) == 0)
@@ -134,7 +128,7 @@ void Backend::send_close(char kind, std::string_view name) {
     steps_.push_back({Step::Kind::closing});
 }
 
-void Backend::announce_attach() { send_close(applied_.statements.stores ? 'S' : 'P', routing::attach_name); }
+void Backend::announce_attach() { send_close(is_pooled_ ? 'S' : 'P', routing::attach_name); }
 
 void Backend::check_login() {
     reports_.admitted.is_repeatable = false;
@@ -144,32 +138,21 @@ void Backend::check_login() {
 }
 
 void Backend::restore_unnamed(const Statement *statement) {
-    if (!takes_attach() || statement == nullptr || statement->contract().empty())
+    if (statement == nullptr || statement->contract().empty())
         return prepare_again("", statement);
     put_message(to_server, 'P', '\0' + zero_terminated(routing::unnamed_command) + '\0' + '\0');
     put_routing(to_server, definition_of("", *statement));
     probe();
 }
 
-// For a server of release 1.2. Only its readers take settings after the login.
-void Backend::send_without_attach(const SessionState &state, bool drops_statements) {
-    if (!has_settings_of(state) && is_reader_)
-        send_query("SET " + std::string(routing::settings_parameter) + " = '" +
-                   boost::algorithm::hex_lower(state.settings) + "'");
-    applied_.settings = state.settings;
-    if (drops_statements)
-        send_query("DEALLOCATE ALL");
-}
-
-// Where release 1.2 is involved, the client's message is sent again, and only the result's types can be compared. Each
-// statement is a request of its own, so that a failure affects no other. Null only closes the statement.
+// For a statement whose contract was too large: the client's message is sent again, and only the result's types can be
+// compared. Each statement is a request of its own, so that a failure affects no other. Null only closes the statement.
 void Backend::prepare_again(const std::string &name, const Statement *statement) {
-    const std::string message = statement != nullptr ? statement->typed_message() : "";
     put_message(to_server, 'C', "S" + zero_terminated(name));
-    if (statement == nullptr || message.empty() || (is_reader_ && message.starts_with('Q')))
+    if (statement == nullptr || (is_reader_ && statement->message.starts_with('Q')))
         return probe();
-    to_server += message;
-    if (message.starts_with('Q'))
+    to_server += statement->message;
+    if (statement->message.starts_with('Q'))
         applied_.unnamed.reset();
     else
         put_message(to_server, 'S', "");

@@ -27,7 +27,7 @@ public:
         std::uint32_t former_statements = UINT32_MAX;
     };
 
-    bool stores = false; // see routing::stores_statements
+    bool stores = false; // the backend is pooled
 
     // The caller must carry the result out. The second is for a backend that stores.
     Difference change_to(const Statements &wanted);

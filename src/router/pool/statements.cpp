@@ -33,20 +33,6 @@ std::string_view Statement::signature() const {
 
 std::string_view Statement::contract() const { return std::string_view(description).substr(signature().size()); }
 
-std::string Statement::typed_message() const {
-    if (needs_contract)
-        return "";
-    routing::Contract fixed;
-    if (!message.starts_with('P') || !routing::decode_fields(contract(), fixed))
-        return message;
-    std::string_view rest = std::string_view(message).substr(std::min(header_bytes, message.size()));
-    std::string body = zero_terminated(take_string(rest)) + zero_terminated(text());
-    routing::encode(body, static_cast<std::uint16_t>(fixed.parameter_types.size() / sizeof(std::uint32_t)));
-    std::string typed;
-    put_message(typed, 'P', body.append(fixed.parameter_types));
-    return typed;
-}
-
 void Statements::add(std::string_view name, Statement statement) {
     if (name.empty()) {
         statement.version = statement.message.empty() && statement.description.empty() ? 0 : next_version();

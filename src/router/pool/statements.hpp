@@ -21,7 +21,7 @@ struct Statement {
     // A Parse, or a Query with PREPARE. It is empty if the router could not keep it.
     std::string message{};
 
-    // The body of ParseComplete: a signature, and from release 1.3 a routing::Contract.
+    // The body of ParseComplete: a signature, and a routing::Contract unless that is too large.
     std::string description{};
 
     Version version = 0;
@@ -36,9 +36,6 @@ struct Statement {
     [[nodiscard]] std::string_view signature() const;
     [[nodiscard]] std::string_view contract() const;
     [[nodiscard]] bool can_be_restored() const { return !message.empty() && !(needs_contract && contract().empty()); }
-
-    // Returns the message, with the parameter types of the contract. It is empty if it must not be sent.
-    [[nodiscard]] std::string typed_message() const;
 };
 
 class Statements {

@@ -350,9 +350,6 @@ void Conversation::finish_skipped_request() {
 }
 
 void Conversation::resend(Backend &backend) {
-    // Such a backend does not report sequences, so their values would become outdated.
-    if (!backend.takes_attach())
-        state_.sequences.clear();
     answer_ = {};
     if (skipping_)
         return;

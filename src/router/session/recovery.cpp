@@ -203,8 +203,6 @@ bool Recovery::takes_commit(const routing::Outcome &outcome, const Unresolved &u
 }
 
 void Recovery::resolve(const routing::Outcome &outcome) {
-    if (const routing::PinText &pin = routing::text_of(core_.pin()); has_ticket() && !outcome.takes_ticket)
-        return core_.end(pin.code, cannot_move(pin.reason));
     const bool was_resolving = core_.is(State::resolving);
     if (const auto &unresolved = core_.unresolved())
         take_verdict(outcome, *unresolved);

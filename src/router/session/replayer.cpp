@@ -77,8 +77,6 @@ Replayer::Failure Replayer::start() {
     Backend &backend = core_.main();
     if (!backend.is_ready() || is_running())
         return std::nullopt;
-    if (!backend.has(routing::replays) && !transcript_.is_of_standby())
-        return ReplayObstacle::other;
     if (replay_->locked_since.timeline != 0 && !backend.has(routing::finishes_transactions))
         return ReplayObstacle::other;
     // A further Attach would withdraw the plan.

@@ -23,11 +23,6 @@ bool is_lookup(const Piece &piece) {
     return is_unnamed_parse(piece) && piece.body().substr(1).starts_with(routing::lookup_command);
 }
 
-// A driver's ping is an empty query, or a Sync alone.
-bool answers_ping(const Piece &piece, const Request &request) {
-    return piece.type == 'I' || (piece.type == 'Z' && piece.body() == "T" && request.replies_due == 0);
-}
-
 } // namespace
 
 Session::Session(const StartupPacket &startup, SessionOptions options, Counters &counters)
@@ -292,11 +287,6 @@ void Session::main_piece(const Piece &piece) {
         skips_message_ = skips_message_ && !core_.is(State::forwarding);
         return;
     }
-    // A ping must not tell the client that it still has its transaction's locks.
-    if (core_.main().may_hide_lost_locks() && core_.has_request() && answers_ping(piece, core_.first_request())) {
-        core_.counters().sessions_ended[routing::text_of(routing::Pin::transaction_locks).code]++;
-        return end_now(std::nullopt);
-    }
     conversation_.from_server(piece);
     if (ends_session) {
         conversation_.flush();
@@ -455,15 +445,12 @@ void Session::stay() {
 
 void Session::change_to_successor() {
     const Backend &successor = core_.second();
-    const SessionState &state = conversation_.state();
     if (!core_.can_move() || !core_.main().is_logged_in() || core_.has_ended())
         return stay();
     const bool main_is_busy =
         core_.is(State::forwarding) && (conversation_.is_busy() || conversation_.client_sends_message());
     if (!successor.is_ready() || core_.in_transaction() || main_is_busy || conversation_.client_is_inside_message())
         return;
-    if (!successor.takes_attach() && !successor.has_settings_of(state))
-        return stay();
     // The session may have read more since the successor's login.
     if (core_.options().read_only)
         core_.require(core_.position());
@@ -471,7 +458,7 @@ void Session::change_to_successor() {
     core_.close_main();
     core_.change_to_second();
     core_.counters().sessions_moved++;
-    if (successor.has_settings_of(state))
+    if (successor.has_settings_of(conversation_.state()))
         core_.take_announcements();
 }
 

@@ -172,8 +172,6 @@ bool SessionCore::is_free(Place place) const {
 const char *SessionCore::reason_to_keep() const {
     if (!main().is_logged_in())
         return nullptr;
-    if (!main().is_pooled())
-        return "old_release";
     if (const routing::Mobility &mobility = main().reports().mobility; mobility.keeps_backend)
         return routing::text_of_keeping(mobility.pin).code;
     if (main().reports().waits_for_session_lock && !is_injected(InjectedBug::lock_waiter_counted))

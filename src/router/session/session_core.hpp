@@ -130,7 +130,7 @@ public:
     // True if the session could do without this backend, and another client could use it.
     [[nodiscard]] bool is_free(Place place) const;
 
-    // Returns why the session cannot give its main backend back even between transactions, or null.
+    // In a pool: returns why the session cannot give its main backend back even between transactions, or null.
     [[nodiscard]] const char *reason_to_keep() const;
 
     // The next main backend ends this one, if it runs on the same server.

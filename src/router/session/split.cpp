@@ -129,9 +129,7 @@ void Split::route(bool is_held_up) {
 }
 
 bool Split::configurations_match() const {
-    const std::uint64_t of_reader = core_.second().reports().mobility.configuration;
-    const std::uint64_t of_primary = conversation_.mobility().configuration;
-    return of_reader == of_primary || of_reader == 0 || of_primary == 0;
+    return core_.second().reports().mobility.configuration == conversation_.mobility().configuration;
 }
 
 // The wait for WAL replay comes first, because a statement may name a new type, and a setting a new role.

@@ -96,7 +96,7 @@ void Process::execute(Statement statement) {
         network_.require(owner_.empty() || owner_ == running_.client, "a backend has at most one client");
         owner_ = running_.client;
     }
-    // As in release 1.4, an empty query succeeds even in a lost transaction.
+    // Unlike on a real server, an empty query succeeds even in a lost transaction.
     if (running_.text.empty()) {
         send('I');
         return ready();
@@ -237,7 +237,7 @@ void Process::report_state() {
     routing::SessionPins pins{.holds_transaction_locks = holds_guard_};
     pins.found |= has_temporary_table_ ? bit_of(routing::Pin::temporary_objects) : 0;
     pins.found |= session_lock_.empty() ? 0 : bit_of(routing::Pin::advisory_locks);
-    routing::Mobility mobility = pins.mobility(request_.pooled, routing::own_capabilities);
+    routing::Mobility mobility = pins.mobility(request_.pooled);
     mobility.may_replay = database_.replays_transactions;
     mobility.may_finish = database_.finishes_transactions;
     mobility.ends_with_transaction = options_ == Database::options_that_disconnect;

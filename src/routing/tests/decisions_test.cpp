@@ -9,31 +9,29 @@ namespace {
 TEST(SessionPins, OnlyStateThatOutlastsARollbackCountsBeforeItsCheck) {
     for (const Pin pin : {Pin::temporary_objects, Pin::advisory_locks, Pin::held_cursors, Pin::listen, Pin::backup}) {
         const bool outlasts = pin == Pin::advisory_locks || pin == Pin::backup;
-        EXPECT_EQ(SessionPins{.unchecked = bit_of(pin)}.mobility(true, 0).pin, outlasts ? pin : Pin::none);
-        EXPECT_EQ(SessionPins{.found = bit_of(pin)}.mobility(true, 0), (Mobility{.pin = pin, .keeps_backend = true}));
+        EXPECT_EQ(SessionPins{.unchecked = bit_of(pin)}.mobility(true).pin, outlasts ? pin : Pin::none);
+        EXPECT_EQ(SessionPins{.found = bit_of(pin)}.mobility(true), (Mobility{.pin = pin, .keeps_backend = true}));
     }
 }
 
 TEST(SessionPins, MovingAndSharingAreIndependent) {
-    EXPECT_EQ(SessionPins{.found = bit_of(Pin::unlogged_tables)}.mobility(true, 0), Mobility{Pin::unlogged_tables});
-    EXPECT_EQ(SessionPins{.has_backend_memory = true}.mobility(true, 0), Mobility{.keeps_backend = true});
-    EXPECT_EQ(SessionPins{.of_login = Pin::password}.mobility(false, 0), Mobility{Pin::password});
+    EXPECT_EQ(SessionPins{.found = bit_of(Pin::unlogged_tables)}.mobility(true), Mobility{Pin::unlogged_tables});
+    EXPECT_EQ(SessionPins{.has_backend_memory = true}.mobility(true), Mobility{.keeps_backend = true});
+    EXPECT_EQ(SessionPins{.of_login = Pin::password}.mobility(false), Mobility{Pin::password});
 }
 
 TEST(SessionPins, WhatATicketCarriesHidesNoOtherPin) {
     const PinSet unlogged = bit_of(Pin::unlogged_tables);
-    EXPECT_EQ(SessionPins{.found = bit_of(Pin::listen) | unlogged}.mobility(false, 0),
+    EXPECT_EQ(SessionPins{.found = bit_of(Pin::listen) | unlogged}.mobility(false),
               (Mobility{.pin = Pin::listen, .hidden_pin = Pin::unlogged_tables, .later_pins = unlogged}));
-    EXPECT_EQ((SessionPins{.found = pins_of_ticket, .of_login = Pin::password}.mobility(false, 0).hidden_pin),
+    EXPECT_EQ((SessionPins{.found = pins_of_ticket, .of_login = Pin::password}.mobility(false).hidden_pin),
               Pin::password);
-    EXPECT_EQ(SessionPins{.found = pins_of_ticket}.mobility(false, 0).hidden_pin, Pin::none);
-    EXPECT_EQ(SessionPins{.found = bit_of(Pin::held_cursors) | unlogged}.mobility(false, 0).hidden_pin, Pin::none);
+    EXPECT_EQ(SessionPins{.found = pins_of_ticket}.mobility(false).hidden_pin, Pin::none);
+    EXPECT_EQ(SessionPins{.found = bit_of(Pin::held_cursors) | unlogged}.mobility(false).hidden_pin, Pin::none);
 }
 
-TEST(SessionPins, AnOlderRouterGetsAPinForALockHolder) {
-    const SessionPins holder = {.holds_transaction_locks = true};
-    EXPECT_EQ(holder.mobility(false, own_capabilities), Mobility{.holds_transaction_locks = true});
-    EXPECT_EQ(holder.mobility(false, attaches).pin, Pin::advisory_locks);
+TEST(SessionPins, TheLocksOfATransactionAreNoPin) {
+    EXPECT_EQ(SessionPins{.holds_transaction_locks = true}.mobility(false), Mobility{.holds_transaction_locks = true});
 }
 
 TEST(SessionPins, ATicketCarriesAllStateOrNone) {

@@ -36,8 +36,7 @@ void note_statement_lookup(const char *name) {
 }
 
 void attach_session(const routing::Attach &attach) {
-    if ((!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty())) ||
-        (!routed.stores_statements() && attach.statements_of != 0))
+    if (!routed.is_pooled() && (!attach.client.empty() || !attach.resume.empty() || attach.statements_of != 0))
         reject_router_message();
     restore_session_state(attach);
     ReportChangedGUCOptions();
@@ -51,13 +50,13 @@ void attach_session(const routing::Attach &attach) {
 
 // Like a cursor WITH HOLD, a portal that is created outside a transaction outlasts all later ones.
 void expect_attach() {
-    if (routed.stores_statements()) {
+    if (routed.is_pooled()) {
         attach_is_announced = false;
         if (static bool is_watching = false; !std::exchange(is_watching, true))
             watch_statement_lookups(note_statement_lookup);
         return;
     }
-    if (has_attach_portal || !routed.attaches() || GetPortalByName(routing::attach_name.data()) != nullptr)
+    if (has_attach_portal || GetPortalByName(routing::attach_name.data()) != nullptr)
         return;
     Portal portal = CreatePortal(routing::attach_name.data(), false, false);
     ResourceOwnerDelete(std::exchange(portal->resowner, nullptr));

@@ -138,7 +138,7 @@ int put_ready(std::string_view body) {
     routed.ready_count++;
     begin_answer();
     if (idle) {
-        routed.has_external_effects = routed.has_external_effects && !routed.attaches();
+        routed.has_external_effects = false;
         expect_attach();
         if (routed.is_pooled() && IdleSessionTimeout > 0) // only the router knows how long a client is idle
             disable_timeout(IDLE_SESSION_TIMEOUT, false);
@@ -235,7 +235,7 @@ int put_message(char type, const char *data, std::size_t size) {
         [[fallthrough]];
     case 'A':
         // Either may tell the client of a commit whose request is still running.
-        if (routed.logged_in && routed.attaches() && (type == 'A' || routed.has_committed))
+        if (routed.logged_in && (type == 'A' || routed.has_committed))
             report_seen();
         return put_plain(type, type == 'A' ? with_client_pid(body) : body);
     default:

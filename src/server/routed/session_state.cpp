@@ -189,7 +189,7 @@ void report_session_state(bool idle) {
         set_pin(Pin::chained_transaction, !idle);
     routed.has_committed = false;
     report_pins(idle, fits_in_ticket());
-    report_positions(idle);
+    report_positions();
 }
 
 void restore_session_state(const routing::Attach &attach) {

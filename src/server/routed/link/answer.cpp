@@ -75,7 +75,7 @@ void begin_answer() {
 void note_message_sent(char type, std::string_view body) {
     AnswerSoFar &answer = answer_so_far;
     const bool is_report = type == routing::message_type;
-    if (type == 'N' || type == 'A' || (is_report && routed.attaches() && routing::is_asynchronous_report(body)))
+    if (type == 'N' || type == 'A' || (is_report && routing::is_asynchronous_report(body)))
         return;
     answer.messages++;
     if (type == 'C' || type == 'E')

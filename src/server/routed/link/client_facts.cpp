@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A router without a key counts as the client, here as in pg_hba.conf. A router of release 1.2 reports only whether its
-// client uses TLS.
+// A router without a key counts as the client, here as in pg_hba.conf.
 #include "client_facts.hpp"
 
 #include "client_pids.hpp"
@@ -164,8 +163,7 @@ void substitute_sslinfo(FmgrInfo *function) {
 void publish_client_facts(SessionSlot *slot) {
     memcpy(slot->cancel_tail, client_cancel_tail, sizeof(client_cancel_tail));
     slot->client_host = hash_of_text(routed.request.client_host, 0);
-    const bool is_known = routed.proven && (!routed.request.client_uses_tls || client_tls.ssl_version[0] != '\0');
-    if (!is_known)
+    if (!routed.proven)
         return;
     change_activity([] {
         MyBEEntry->st_ssl = routed.request.client_uses_tls;

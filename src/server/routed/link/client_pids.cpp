@@ -126,7 +126,7 @@ std::string_view with_client_pid(std::string_view notification) {
 }
 
 void report_cancel() {
-    if (routed.request.splitting != routing::Splitting::primary || !routed.attaches() ||
+    if (routed.request.splitting != routing::Splitting::primary ||
         pg_atomic_exchange_u32(&own_session_slot()->cancel_is_pending, 0) == 0)
         return;
     send_to_router(routing::Cancelled{});

@@ -18,9 +18,8 @@ const PQcommMethods *plain_methods = nullptr;
 bool RoutedSession::reports() const { return active && !am_walsender; }
 
 bool wants_replay() {
-    const bool only_finishes = guc_replay_transactions == replay_finish;
     return guc_replay_transactions != replay_off && guc_repeat_requests &&
-           routed.has(only_finishes ? routing::finishes_transactions : routing::replays);
+           (guc_replay_transactions != replay_finish || routed.has(routing::finishes_transactions));
 }
 
 int put_plain(char type, std::string_view body) {

@@ -31,9 +31,7 @@ struct RoutedSession {
     bool has_external_effects = false; // and has marked them, since the session was last idle
 
     bool has(routing::Capabilities capability) const { return (capabilities & capability) != 0; }
-    bool attaches() const { return has(routing::attaches); }
-    bool is_pooled() const { return attaches() && request.pooled; }
-    bool stores_statements() const { return is_pooled() && has(routing::stores_statements); }
+    bool is_pooled() const { return request.pooled; }
     bool reports() const; // it is no replication connection
 };
 extern RoutedSession routed;

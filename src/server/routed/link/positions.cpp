@@ -109,13 +109,12 @@ void report_position(const routing::Position &position) {
         send_to_router(routing::Reached{position});
 }
 
-void report_positions(bool idle) {
+void report_positions() {
     if (routed.request.read_only)
         report_position(current_position());
     else if (const LastCommit commit = fence_last_commit(); commit.end > reported_position.lsn)
         report_position(commit_position(commit.end, commit.flushed));
-    if (idle || routed.attaches())
-        report_seen();
+    report_seen();
 }
 
 } // namespace pg_ha

@@ -21,6 +21,6 @@ Place place_of(const routing::Position &position);
 // These send only what has changed. The last one is for each ReadyForQuery.
 void report_seen();
 void report_position(const routing::Position &position);
-void report_positions(bool idle);
+void report_positions();
 
 } // namespace pg_ha

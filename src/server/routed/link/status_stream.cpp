@@ -81,10 +81,8 @@ Oid object_whose_backends_yield() {
     std::set<Oid> objects;
     if (now < pg_atomic_read_u64(&session_table->at_limit_until_ns))
         objects.insert(pg_atomic_read_u32(&session_table->at_limit));
-    // An older router would also close the backends of open sessions, which must make such a command fail.
     for (SessionSlot &slot : session_slots())
-        if (const Oid database = database_awaited_by(slot);
-            OidIsValid(database) && routed.has(routing::reports_lock_waits))
+        if (const Oid database = database_awaited_by(slot); OidIsValid(database))
             objects.insert(database);
     if (objects.empty())
         return InvalidOid;

@@ -157,7 +157,7 @@ bool check_shared_temp_buffers(int *value, void **extra, GucSource source) {
 [[gnu::hot]] void note_analysis(const ParseState *state, Query *query) {
     if (compiled_functions == nullptr || cache_use.plans_are_private)
         return;
-    if (state->p_sourcetext != debug_query_string || !routed.stores_statements() || count_prepared_statements() > 0)
+    if (state->p_sourcetext != debug_query_string || count_prepared_statements() > 0)
         cache_use.plans_are_private = has_clock_literal(query);
 }
 

@@ -3,7 +3,6 @@
 
 #include "routed/link/answer.hpp"
 #include "routed/link/link.hpp"
-#include "routed/state/session_settings.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -98,7 +97,7 @@ bool function_only_reads(Oid function) {
     ReleaseSysCache(row);
     if (language == INTERNALlanguageId || language == ClanguageId)
         return volatility == PROVOLATILE_IMMUTABLE || (volatility == PROVOLATILE_STABLE && is_same_everywhere);
-    if (function >= FirstNormalObjectId && routed.attaches() &&
+    if (function >= FirstNormalObjectId &&
         std::exchange(request_that_may_decline, routed.ready_count) != routed.ready_count)
         send_to_router(routing::MayDecline{});
     return (volatility != PROVOLATILE_VOLATILE || in_read_only_block) &&
@@ -151,22 +150,6 @@ bool accept_utility(const Node *statement) {
     }
 }
 
-// The encoded routing::Settings of the primary's backend, or null for any other statement.
-const char *settings_in(Node *statement) {
-    auto *set = reinterpret_cast<VariableSetStmt *>(statement);
-    const bool has_settings =
-        IsA(statement, VariableSetStmt) && set->kind == VAR_SET_VALUE && set->name == routing::settings_parameter;
-    return has_settings ? ExtractSetVariableArgs(set) : nullptr;
-}
-
-// A router of release 1.2 sends them instead of an Attach.
-void replace_settings(const char *hex) {
-    const std::size_t digits = strlen(hex);
-    auto *body = static_cast<char *>(palloc(digits / 2 + 1));
-    const uint64 size = hex_decode(hex, digits, body);
-    without_errors([=] { restore_settings({body, size}); });
-}
-
 // ---- transactions ----
 
 // A function discards an error before it rolls back, so only a context callback sees the SQLSTATE. This one is the
@@ -210,14 +193,8 @@ bool is_error_of_declined_request(const ErrorData *error) {
 }
 
 [[gnu::hot]] void run_reading_utility(UtilityCall &call) {
-    if (takes_only_reads()) {
-        const char *settings =
-            call.context == PROCESS_UTILITY_TOPLEVEL ? settings_in(call.planned->utilityStmt) : nullptr;
-        if (settings != nullptr)
-            return replace_settings(settings);
-        if (!accept_utility(call.planned->utilityStmt))
-            decline();
-    }
+    if (takes_only_reads() && !accept_utility(call.planned->utilityStmt))
+        decline();
     call.proceed();
 }
 

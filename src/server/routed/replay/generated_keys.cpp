@@ -77,7 +77,7 @@ int64 draw_from_sequence(Oid sequence, bool checks_privileges) {
     key.reserved_at = reservation_of(sequence);
     if (entry == nullptr)
         return key.value;
-    // Release 1.3 would keep a value without a reservation, but no value without a file.
+    // A value without a reservation has no file, so no kept key can replace it.
     key.file = key.reserved_at != InvalidXLogRecPtr ? entry->file : InvalidOid;
     key.ascends = entry->increment > 0;
     const GeneratedKey *kept = take_kept_key(key);

@@ -100,7 +100,7 @@ std::string_view answered_locks() { return locks_at_last_answer.view(); }
 }
 
 void note_function_that_may_wait(Oid function) {
-    if (!routed.has(routing::reports_lock_waits) || !routed.is_pooled() || !can_wait_for_session_lock(function))
+    if (!routed.is_pooled() || !can_wait_for_session_lock(function))
         return;
     transaction_has_lock_call = true;
     report_lock_wait();

@@ -41,8 +41,7 @@ bool is_name_character(std::string_view text, std::size_t index) {
 } // namespace
 
 bool report_custom_settings() {
-    if (const int64 count = count_settings();
-        routed.attaches() && std::exchange(settings_at_last_report, count) != count) {
+    if (const int64 count = count_settings(); std::exchange(settings_at_last_report, count) != count) {
         for (config_generic *setting : all_settings()) {
             if (!is_custom(setting) || (setting->status & (name_is_reported | name_is_foreign)) != 0)
                 continue;

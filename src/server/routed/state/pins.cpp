@@ -29,13 +29,12 @@ constexpr unsigned guarding_pins = bit_of(Pin::advisory_locks) | bit_of(Pin::unl
 
 // A drain must know of a lock or a LISTEN before the transaction that creates it ends.
 void publish_departure() {
-    const bool departs = session_pins.moves_with_ticket() && state_fits_in_ticket &&
-                         routed.has(routing::carries_tickets) && !routed.request.read_only;
+    const bool departs = session_pins.moves_with_ticket() && state_fits_in_ticket && !routed.request.read_only;
     pg_atomic_write_u32(&own_session_slot()->departing_pid, departs ? MyProcPid : 0);
 }
 
 void report_mobility() {
-    routing::Mobility now = session_pins.mobility(routed.is_pooled(), routed.capabilities);
+    routing::Mobility now = session_pins.mobility(routed.is_pooled());
     now.may_repeat = guc_repeat_requests;
     // A router of release 1.6 would close a client that idles in a transaction at once.
     now.ends_with_transaction = guc_on_lost_transaction == lost_transaction_disconnect &&
@@ -44,7 +43,7 @@ void report_mobility() {
     now.idle_in_transaction_timeout_ms = IdleInTransactionSessionTimeout;
     now.configuration = routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0;
     (guc_replay_transactions == replay_finish ? now.may_finish : now.may_replay) = wants_replay();
-    now.reuses_plans = guc_reuse_plans && routed.attaches();
+    now.reuses_plans = guc_reuse_plans;
     if (now == reported_mobility && routed.logged_in)
         return;
     send_to_router(now);
@@ -79,8 +78,7 @@ void note_pin_of_router(Pin pin) {
     const Pin of_session = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
     const bool is_kept = reported_mobility.keeps_backend || pin != Pin::none;
     // A shared backend does not know whether its last client is still connected, so the router counts those pins.
-    const bool router_counts =
-        routed.has(routing::reports_pins) && routed.is_pooled() && !is_kept && of_session == Pin::unlogged_tables;
+    const bool router_counts = routed.is_pooled() && !is_kept && of_session == Pin::unlogged_tables;
     own_session_slot()->pin = of_session != Pin::none && !router_counts ? of_session : of_transaction;
     own_session_slot()->hidden_pin = reported_mobility.hidden_pin != Pin::none ? reported_mobility.hidden_pin : pin;
     own_session_slot()->is_kept = is_kept;

@@ -39,8 +39,6 @@ uint32 signature_of(const CachedPlanSource *statement) {
 
 // Appends nothing if the contract is too large.
 void encode_contract(Buffer *out, const CachedPlanSource *statement) {
-    if (!routed.attaches())
-        return;
     Buffer lists = new_buffer();
     for (int i = 0; i < statement->num_params; i++)
         routing::encode(lists, statement->param_types[i]);
@@ -209,7 +207,7 @@ StatementText text_of_statement(const routing::AttachedStatement &given) {
 }
 
 bool restore_unnamed_if_announced() {
-    if (!routed.attaches() || debug_query_string == nullptr || debug_query_string[0] != routing::unnamed_command[0] ||
+    if (debug_query_string == nullptr || debug_query_string[0] != routing::unnamed_command[0] ||
         debug_query_string != routing::unnamed_command)
         return false;
     without_errors([] {

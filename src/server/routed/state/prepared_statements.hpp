@@ -11,7 +11,7 @@
 
 namespace pg_ha {
 
-// Appends the body of ParseComplete: the signature of release 1.2, and the routing::Contract.
+// Appends the body of ParseComplete: a hash of the result's types, and the routing::Contract if it fits.
 void describe_parsed_statement(Buffer *body);
 
 // For the SQL commands. A null name means all statements.

@@ -262,7 +262,7 @@ void note_unlogged_sequences() {
 }
 
 bool has_unreported_sequence_values() {
-    if (!routed.attaches() || routed.request.read_only)
+    if (routed.request.read_only)
         return false;
     update_watch();
     return discard_is_unreported || std::ranges::any_of(sequence_watch.sequences, &WatchedSequence::was_used);

@@ -223,8 +223,7 @@ void restore_settings(std::string_view body) {
     SetPGVariable("session_authorization", NIL, false);
     SetPGVariable("role", NIL, false);
     ResetAllOptions();
-    if (settings.has_defaults)
-        restore_login_defaults(settings.defaults);
+    restore_login_defaults(settings.defaults);
     // Each change of the user may bring the privilege that a setting needs, or drop it.
     std::string_view rest = set_as_their_roles(settings.values, settings.roles);
     rest = set_before("role", settings.current_user, set_before("session_authorization", settings.session_user, rest));
@@ -273,16 +272,14 @@ bool settings_differ_after(Ending ending) {
 
 // The roles do not count. The backend cannot take on the owner of a SECURITY DEFINER function that has set a value.
 std::string_view settings_to_restore(std::string_view body) {
-    routing::Settings expected = reported_settings;
-    if (!body.empty() && !routing::decode_message(body, expected))
+    routing::Settings expected;
+    if (!routing::decode_message(body, expected))
         reject_router_message();
     // A lost role may have been granted again.
     if (planted(Bug::settings_not_reset) ||
         (!has_lost_role() && read_settings(Ending::none) && matches_current(expected)))
         return {};
-    Buffer encoded = new_buffer();
-    routing::encode_message(encoded, expected);
-    return encoded.view();
+    return body;
 }
 
 } // namespace pg_ha

@@ -25,8 +25,7 @@ uint64 count_settings_reports();
 // Returns true if the settings would differ from the last report after that end of the open transaction.
 bool settings_differ_after(Ending ending);
 
-// Returns the body of a routing::Settings if the backend's own settings differ from it, and otherwise nothing. A router
-// of release 1.3 gives no body, and relies on the last report.
+// Returns the body of a routing::Settings if the backend's own settings differ from it, and otherwise nothing.
 std::string_view settings_to_restore(std::string_view body);
 
 } // namespace pg_ha

@@ -11,7 +11,7 @@
 namespace pg_ha {
 
 struct StatementKey {
-    enum class Kind : uint64 { named, parked, unnamed };
+    enum class Kind : uint64 { named, unnamed };
     Kind kind;
     uint64 words[4];
     bool operator==(const StatementKey &) const = default;
@@ -22,10 +22,6 @@ struct StoredStatement {
     CachedPlanSource *statement = nullptr; // it is saved, and the store owns it
     uint64 version = 0;                    // of its analysis; each kind has its own counter
     bool is_pinned = false;                // it is never evicted
-
-    // Of a parked statement.
-    bool from_sql = false;
-    TimestampTz prepare_time = 0;
 
     // Of an unnamed one: the body of the client's Parse, in the statement's memory.
     std::string_view parse{};

@@ -239,25 +239,6 @@ void load_statements(const routing::Attach &attach) {
     forget_oldest_clients();
 }
 
-// ---- without a pool, or for a router of release 1.3 ----
-
-// That router relies on what it has parked, and uses only ASCII names for these actions.
-void move_statement(const routing::AttachedStatement &given) {
-    const char *name = c_string(given.name);
-    const StatementKey key = {StatementKey::Kind::parked, {given.place}};
-    if (given.action == StatementAction::drop)
-        return DropPreparedStatement(name, false);
-    if (given.action == StatementAction::park) {
-        const PreparedStatement entry = *FetchPreparedStatement(name, true);
-        (void)search_prepared_statement(name, HASH_REMOVE);
-        return store_statement({key, entry.plansource, 0, true, entry.from_sql, entry.prepare_time});
-    }
-    const StoredStatement parked = take_statement(key, given.action == StatementAction::take_stale ? 1 : 0);
-    if (parked.statement == nullptr)
-        reject_router_message();
-    enter_prepared_statement(name, parked.statement, parked.from_sql, parked.prepare_time);
-}
-
 } // namespace
 
 // Those of PREPARE are defined first, because a parsed EXECUTE takes its columns from one of them.
@@ -268,7 +249,10 @@ void restore_statements(const routing::Attach &attach) {
         DropAllPreparedStatements();
     routing::AttachedStatement given;
     for (std::string_view rest = attach.statements; routing::decode(rest, given);)
-        given.action == StatementAction::define ? ensure_transaction() : move_statement(given);
+        if (given.action == StatementAction::define)
+            ensure_transaction();
+        else
+            DropPreparedStatement(c_string(given.name), false);
     for (const bool from_sql : {true, false})
         for (std::string_view rest = attach.statements; routing::decode(rest, given);)
             if (given.action == StatementAction::define && given.from_sql == from_sql)

@@ -86,7 +86,7 @@ bool holds_locks_of_other_kinds() {
 }
 
 CarryObstacle find_carry_obstacle(const TableLocks &tables) {
-    if (!routed.has(routing::carries_transactions) || routed.request.read_only)
+    if (routed.request.read_only)
         return CarryObstacle::session_state;
     if (IsSubTransaction())
         return CarryObstacle::savepoint;
