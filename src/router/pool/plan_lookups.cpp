@@ -7,29 +7,18 @@ namespace {
 
 constexpr int misses_left_max = 16;
 
-// Returns an empty view if the first message is incomplete.
-std::string_view first_message(std::string_view messages) {
-    std::string_view rest = messages.substr(1);
-    std::uint32_t length = 0;
-    const bool is_whole = routing::decode(rest, length) && length >= sizeof(length) && length < messages.size();
-    return is_whole ? messages.substr(0, std::size_t{length} + 1) : std::string_view();
-}
-
 } // namespace
 
 void PlanLookups::append(std::string_view messages, std::string &to_server) {
     std::size_t copied = 0;
-    for (std::size_t at = 0; at < messages.size();) {
-        const std::string_view message = first_message(messages.substr(at));
-        if (message.empty())
-            break;
-        if (message[0] == 'P' && message.size() > header_bytes && message[header_bytes] == '\0') {
-            to_server += messages.substr(copied, at - copied);
-            copied = at;
-            append_lookup(message.substr(header_bytes), to_server);
-        }
-        at += message.size();
-    }
+    for_each_message(messages, [&](const Piece &piece) {
+        if (piece.type != 'P' || !piece.body().starts_with('\0'))
+            return;
+        const auto start = static_cast<std::size_t>(piece.bytes.data() - messages.data());
+        to_server += messages.substr(copied, start - copied);
+        copied = start;
+        append_lookup(piece.body(), to_server);
+    });
     to_server += messages.substr(copied);
 }
 

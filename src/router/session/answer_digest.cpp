@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "answer_digest.hpp"
 
-#include <openssl/sha.h>
-
-#include <array>
-#include <stdexcept>
+#include "router/protocol/digest.hpp"
 
 namespace pg_ha::router {
 
@@ -64,9 +61,7 @@ void AnswerDigest::finish() {
 }
 
 void AnswerDigest::hash_content() {
-    std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
-    if (SHA256(reinterpret_cast<const unsigned char *>(content_.data()), content_.size(), hash.data()) == nullptr)
-        throw std::runtime_error("OpenSSL could not compute a SHA-256");
+    const Digest hash = digest_of({content_});
     content_.assign(hash.begin(), hash.end());
 }
 

@@ -25,7 +25,6 @@ public:
 
     [[nodiscard]] std::uint64_t answer_bytes() const { return answer_bytes_; }
     [[nodiscard]] std::size_t memory_bytes() const { return content_.capacity(); }
-    [[nodiscard]] bool has_error() const { return has_error_; }
     [[nodiscard]] bool has_copy() const { return copies_ > 0; }
 
 private:
