@@ -75,15 +75,8 @@ set_up('rome', @join, '-c', 'pg_ha.voter=off');
 $ctl->says(3, qr{password}, 'control: postgres cannot log in over the network',
     'pause', '-d', $ctl->conninfo('london'));
 
-# -- the extension of release 1.1, and its update
-ask('london', q{DROP EXTENSION pg_ha; DROP ROLE ha_operator; CREATE EXTENSION pg_ha VERSION '1.1'});
-my $version = q{SELECT extversion = '%s' FROM pg_extension WHERE extname = 'pg_ha'};
-wait_for('paris', sprintf($version, '1.1'), 'paris has the old extension');
 says('postgres on paris', 0, qr{^lease_duration = }m, 'set');
-says('postgres on paris', 1, qr{^HINT: .*ALTER EXTENSION pg_ha UPDATE}m, 'pause');
 says('root on london', 0, qr{^elections go on$}, 'resume');
-ask('london', q{ALTER EXTENSION pg_ha UPDATE TO '1.2'});
-wait_for($_, sprintf($version, '1.2'), "$_ has the new extension") for qw(paris rome);
 
 # -- from one standby to another
 says('root on paris', 0, qr{^rome becomes a voter$}m, qw(site switchover --to), 'london,paris,rome');

@@ -33,12 +33,6 @@ is(marked(), 'london rome', '... which clears no mark');
 $ctl->says(1, qr/london has damaged data, and rome may have the only intact copy/, 'reinit is refused', @reinit);
 kill 'CONT', $worker;
 
-# -- an extension without ha_fitness
-$cluster->sql('london', q{DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION '1.1'});
-$ctl->says(1, qr/london has damaged data/, 'reinit is refused before the update of the extension', @reinit);
-$cluster->sql('london', 'ALTER EXTENSION pg_ha UPDATE');
-$cluster->poll('rome', q{SELECT to_regproc('ha_reinit') IS NOT NULL}, 't', 'rome has the new extension');
-
 # -- controls
 $cluster->write_node_settings('london', 'pg_ha.ignored_checks' => 'data_damaged');
 $cluster->sql('london', 'SELECT pg_reload_conf()');

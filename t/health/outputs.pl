@@ -115,18 +115,12 @@ $ctl->comes_to_say(3, qr/no answer to a query within 2 s\nHINT:  The server hang
     'status', '-d', $ctl->conninfo('london') . ' connect_timeout=2');
 $locker->ask('ROLLBACK');
 
-# -- older SQL, and a role with the grants of an older release
-for my $version (qw(1.0 1.1)) {
-    $cluster->sql('london', "DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION '$version'");
-    $ctl->comes_to_say(0, qr/^healthy: .*defects and replay lag are not shown: .*ALTER EXTENSION/s,
-        "status works with the SQL of $version", status_of('london'));
-    $ctl->says(1, qr/^ok +failover .*defects were not checked/ms, '... and so does doctor', doctor_of('london'));
-}
+# -- a role with few grants
 $cluster->sql('london', 'CREATE ROLE reader LOGIN; GRANT SELECT ON ha_cluster, ha_members TO reader;'
-    . 'GRANT EXECUTE ON FUNCTION ha_cluster_status(), ha_status() TO reader; ALTER EXTENSION pg_ha UPDATE');
+    . 'GRANT EXECUTE ON FUNCTION ha_cluster_status(), ha_status() TO reader');
 $ctl->comes_to_say(0, qr/^healthy: .*not shown: .*pg_monitor/s, 'status says if it may not read the verdicts',
     'status', '-d', $ctl->conninfo('london') . ' user=reader');
-wait_healthy('the verdicts are shown after the update');
+wait_healthy('a superuser sees the verdicts');
 
 # -- a promotion that takes time
 PgHaCluster::write_file($hold, '');

@@ -82,8 +82,8 @@ void end_idle_session(Session &session, const std::string &pid) {
 } // namespace
 
 PrimaryHost::PrimaryHost(const std::string &data_directory, Which which)
-    : server_(find_local_server(data_directory)), cluster_(conninfo_for(server_)), local_(cluster_.connect()),
-      first_(repository_for(Which::first)), repository_(repository_for(which)),
+    : server_(find_local_server(data_directory)), cluster_(conninfo_for(server_), Cluster::Sql::any),
+      local_(cluster_.connect()), first_(repository_for(Which::first)), repository_(repository_for(which)),
       member_(require_primary_here(cluster_, local_)), lock_(open_lock_file(repository_, "backup.lock")) {
     if (local_.session.value("SHOW archive_mode") == "off")
         throw Failure("archive_mode is still off", "Run \"pg_hactl restart --rolling\".");

@@ -27,7 +27,7 @@ std::string ascii_line(std::string text) {
 }
 
 int record_failure(const std::string &directory, Which which, const std::string &kind, const std::string &reason) {
-    Cluster cluster(find_local_server(directory).conninfo());
+    Cluster cluster(find_local_server(directory).conninfo(), Cluster::Sql::any);
     Connection local = cluster.connect();
     const RunRecord run = {.repository = require_repository_id(local.session, which),
                            .kind = kind,

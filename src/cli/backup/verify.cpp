@@ -43,7 +43,7 @@ class RestoreTest {
 public:
     explicit RestoreTest(const VerifyOptions &options)
         : options_(options), host_(find_local_server(options.data_directory)),
-          repository_(host_repository(host_, options.second.which())), cluster_(host_.conninfo()) {}
+          repository_(host_repository(host_, options.second.which())), cluster_(host_.conninfo(), Cluster::Sql::any) {}
 
     TestResult run() {
         member_ = cluster_.connect().name;

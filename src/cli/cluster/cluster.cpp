@@ -6,6 +6,7 @@
 #include "client/local_socket.hpp"
 #include "client/member_password.hpp"
 #include "core/address_text.hpp"
+#include "core/release.hpp"
 #include "driver/operations.hpp"
 #include "os/process.hpp"
 
@@ -27,6 +28,30 @@ constexpr const char *update_hint = "Install this release of pg_ha on all member
                                     "ALTER EXTENSION pg_ha UPDATE on the primary, in the database postgres.";
 constexpr const char *login_hint = "On a member, pg_hactl logs in to the others with pg_ha.replication_conninfo. "
                                    "Run it as root or as the server's user; \"pg_hactl doctor\" checks that login.";
+
+// The SQLSTATE feature_not_supported. No other member is tried after such a refusal.
+constexpr const char *too_old_state = "0A000";
+
+// Release 1.6 has added pg_ha.refuse_slot_loss. Without the library, a line in the files makes a setting with flags.
+constexpr const char *release_query =
+    "SELECT pg_catalog.pg_settings_get_flags('pg_ha.port') = '{}'"
+    " AND pg_catalog.pg_settings_get_flags('pg_ha.refuse_slot_loss') IS DISTINCT FROM '{}' AS is_old_server,"
+    " (SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pg_ha' AND extversion ~ '^1[.][0-5]$')"
+    " AS old_sql, pg_catalog.current_database() AS database";
+
+void refuse_old_release(Session &session, Cluster::Sql sql) {
+    const Answer found = session.ask(release_query);
+    if (found.is_true(0, "is_old_server"))
+        throw Failure(too_old(session.server(), "1.5 or earlier"), too_old_hint, exit_failed, too_old_state);
+    if (!found.get(0, "old_sql") || sql == Cluster::Sql::any)
+        return;
+    std::string hint = "On the primary, run ALTER EXTENSION pg_ha UPDATE TO '1.6' in that database.";
+    if (!session.is_primary())
+        hint += " This standby has to replay that. If there is no primary, the view ha_cluster shows why, and "
+                "SELECT ha_failover() shows how to force one.";
+    const std::string who = "database \"" + found.text(0, "database") + "\" of " + session.server();
+    throw Failure(too_old(who, found.text(0, "old_sql")), hint, exit_failed, too_old_state);
+}
 
 bool names_user(const Conninfo &conninfo) {
     return !conninfo.get("user").empty() || !conninfo.get("service").empty() || std::getenv("PGUSER") != nullptr ||
@@ -112,7 +137,7 @@ std::string text_array(const Parameters &elements) {
     return "{" + literal + "}";
 }
 
-Cluster::Cluster(Conninfo named) : named_(std::move(named)) {
+Cluster::Cluster(Conninfo named, Sql sql) : named_(std::move(named)), sql_(sql) {
     if (::geteuid() != 0 || names_user(named_))
         return;
     if (const std::optional<uid_t> owner = socket_owner(named_); owner && *owner != 0)
@@ -134,6 +159,7 @@ Connection Cluster::open(Conninfo conninfo, Session::Kind kind) const {
         conninfo.set("connect_timeout", std::to_string(*connect_timeout_));
     Session session = session_with_any_password(conninfo, kind);
     session.set_permission_hint(operator_hint);
+    refuse_old_release(session, sql_);
     std::string schema = session.required_schema();
     return {std::move(session), std::move(schema), ""};
 }
@@ -221,7 +247,7 @@ std::optional<Failure> Cluster::visit(const std::function<bool(Connection &)> &d
             answered = true;
             return result;
         } catch (const Failure &failure) {
-            if (failure.status() == exit_misused)
+            if (failure.status() == exit_misused || failure.sqlstate() == too_old_state)
                 throw;
             add_failure(failures, failure);
             return false;
@@ -262,6 +288,8 @@ Connection Cluster::primary() {
                     found.emplace(std::move(other));
             }
         } catch (const Failure &failure) {
+            if (failure.sqlstate() == too_old_state)
+                throw;
             add_failure(failures, failure);
         }
         return found.has_value();

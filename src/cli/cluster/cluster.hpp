@@ -6,11 +6,14 @@
 // If that is a superuser's session over a Unix socket, the command is local: it reaches the other members with the
 // replication role's login, and the local server authorizes each change (server/session/requests.cpp).
 // Otherwise the user's own login is used for every member.
+//
+// Each connection is refused unless the server and the SQL of its database are of release 1.6 or later.
 #pragma once
 
 #include "client/failure.hpp"
 #include "client/session.hpp"
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -39,8 +42,12 @@ std::string text_array(const Parameters &elements); // a literal of the type tex
 // All methods throw Failure.
 class Cluster {
 public:
+    // Backups and restores take any SQL. The server keeps starting its backups until the extension is updated, and
+    // that update needs a primary, which a cluster that is to be restored may lack.
+    enum class Sql : std::uint8_t { since_1_6, any };
+
     // Root continues as the owner of the local server, if `named` is its Unix socket and names no user.
-    explicit Cluster(Conninfo named);
+    explicit Cluster(Conninfo named, Sql sql = Sql::since_1_6);
 
     // Connects to one named server after the other, until `done` returns true. If none of them answers, it continues
     // with the members that the local server has listed earlier. Returns the failures, or throws them with
@@ -91,6 +98,7 @@ private:
     Answer request(Connection &member, std::string_view operation, const Parameters &arguments);
 
     Conninfo named_;
+    Sql sql_;
     bool hides_notices_ = false;
     bool has_connected_ = false;
     std::optional<LocalMember> local_;

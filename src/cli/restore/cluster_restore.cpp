@@ -75,7 +75,8 @@ private:
     const ClusterRestoreOptions &options_;
     LocalServer server_;
     std::optional<Fd> lock_;
-    mutable CommandLock cluster_lock_{"restore", [this] { return Cluster(server_.conninfo()).primary().session; }};
+    mutable CommandLock cluster_lock_{
+        "restore", [this] { return Cluster(server_.conninfo(), Cluster::Sql::any).primary().session; }};
     RestoreJournal journal_;
     std::unique_ptr<ClusterCopy> copy_;
     std::optional<RestorePlan> plan_; // none if an earlier run has settled the goal

@@ -78,7 +78,7 @@ private:
 std::string restore_on_primary(const LocalServer &host) {
     std::string place = "ssh PRIMARY ", port = host.conninfo().get("port");
     Refusals().check([&] {
-        Connection local = Cluster(host.conninfo()).connect();
+        Connection local = Cluster(host.conninfo(), Cluster::Sql::any).connect();
         const Answer primary = local.session.ask("SELECT *, " + local.schema + "ha_is_primary() AS here FROM " +
                                                  local.schema + "ha_primary()");
         if (primary.get(0, "host")) {

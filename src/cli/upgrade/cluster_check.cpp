@@ -63,7 +63,8 @@ UpgradePlan plan_upgrade(const LocalServer &server, const UpgradeOptions &option
     if (!own)
         throw Failure(server.name() + " is not a member of a cluster", "Run the command on the primary's host.");
     Session session = superuser_session(server);
-    const Answer cluster = session.ask("SELECT * FROM " + session.required_schema() + "ha_cluster");
+    const std::string schema = Cluster(session.conninfo()).connect().schema; // it refuses an old release
+    const Answer cluster = session.ask("SELECT * FROM " + schema + "ha_cluster");
     UpgradePlan plan;
     plan.from = static_cast<unsigned>(session.version() / 10000);
     plan.to = options.to;
