@@ -23,7 +23,6 @@ struct FailoverOptions {
 };
 
 // A forced failover loses the WAL that its standby lacks, so the position comes before the priority and the defects.
-// The extension may be older than 1.2, and then has no column reason_codes.
 Address choose_standby(Cluster &cluster, const Verdicts &verdicts, const std::string &name) {
     Connection any = cluster.connect();
     Parameters defective;
@@ -31,8 +30,8 @@ Address choose_standby(Cluster &cluster, const Verdicts &verdicts, const std::st
         defective.emplace_back(member.name);
     const Answer members = any.session.ask(
         "SELECT * FROM " + any.schema +
-            "ha_members m WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
-            " lsn DESC NULLS LAST, voter AND ((pg_catalog.to_jsonb(m) -> 'reason_codes') ? 'read_replica') IS NOT TRUE"
+            "ha_members WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
+            " lsn DESC NULLS LAST, voter AND ('read_replica' = ANY (reason_codes)) IS NOT TRUE"
             " DESC NULLS LAST, priority DESC NULLS LAST, name = ANY ($1::text[]), is_self DESC, name",
         {text_array(defective)});
     for (std::size_t row = 0; row < members.rows(); row++)

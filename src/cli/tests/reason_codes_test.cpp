@@ -14,11 +14,4 @@ TEST(ReasonCodes, DecideWhateverTheTextIs) {
     EXPECT_FALSE(has_reason(members, 1, Reason::read_replica));
 }
 
-TEST(ReasonCodes, OfAnOlderServerComeFromItsText) {
-    const Answer members({"reason"}, {{"follows db1; only reads: pg_ha.voter is off"}, {"is being cloned anew"}});
-    EXPECT_TRUE(has_reason(members, 0, Reason::read_replica));
-    EXPECT_FALSE(has_reason(members, 1, Reason::read_replica));
-    EXPECT_TRUE(has_reason(members, 1, Reason::rejoining));
-}
-
 } // namespace pg_ha::cli

@@ -70,9 +70,9 @@ std::string shown(const View &view) {
 // As a server of release 1.1 reports it just after a failover from db1 to db2.
 View after_failover(const char *old_liveness) {
     View view = healthy();
-    view.members = Answer({"name", "role", "liveness", "is_primary", "term", "reason"},
-                          {{"db1", "primary", old_liveness, "f", "9", "open for writes on timeline 9"},
-                           {"db2", "primary", "alive", "t", "10", "open for writes on timeline 10"}});
+    view.members = Answer({"name", "role", "liveness", "is_primary", "term", "reason", "reason_codes"},
+                          {{"db1", "primary", old_liveness, "f", "9", "open for writes on timeline 9", "{}"},
+                           {"db2", "primary", "alive", "t", "10", "open for writes on timeline 10", "{}"}});
     return view;
 }
 
@@ -120,7 +120,7 @@ TEST(FormatStatus, AMemberThatIsNotAliveHasNoCurrentRole) {
     View view = after_failover("unreachable");
     EXPECT_NE(shown(view).find("\ndb1 unknown unreachable"), std::string::npos) << shown(view);
     EXPECT_NE(shown(view).find("db1: last known: open for writes"), std::string::npos) << shown(view);
-    view.members = with(view.members, 0, "reason", "is being rewound");
+    view.members = with(with(view.members, 0, "reason", "is being rewound"), 0, "reason_codes", "{rewinding}");
     EXPECT_NE(shown(view).find("db1: is being rewound"), std::string::npos) << shown(view);
 }
 
