@@ -25,10 +25,8 @@ void run_expire(const Repository &repository, const std::string &label, std::uin
     run_pgbackrest(repository, call);
 }
 
-// -1 for a server of a release that lacks the setting.
 std::int64_t setting_in_seconds(Connection &member, const char *name) {
-    return std::stoll(member.session.value(
-        "SELECT coalesce(pg_catalog.min(setting), '-1') FROM pg_catalog.pg_settings WHERE name = $1", {name}));
+    return std::stoll(member.session.value("SELECT setting FROM pg_catalog.pg_settings WHERE name = $1", {name}));
 }
 
 std::uint64_t count_option(const Repository &repository, const char *name) {

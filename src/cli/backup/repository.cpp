@@ -182,7 +182,7 @@ Repository restore_source(const LocalServer &server, Which which) {
 }
 
 std::string repository_id_of(Session &member, Which which) {
-    return member.value("SELECT coalesce(pg_catalog.current_setting($1, true), '')", {setting_of(which)});
+    return member.value("SELECT pg_catalog.current_setting($1, true)", {setting_of(which)});
 }
 
 std::string require_repository_id(Session &member, Which which) {

@@ -93,19 +93,6 @@ void examine_member(Connection &member, bool replace, Archiving &archiving, Refu
     }
 }
 
-// Any member may become the primary, and then has to copy the WAL.
-void require_support_of_second(Connection &member) {
-    const Answer found =
-        member.session.ask("SELECT pg_catalog.to_regproc($1) IS NOT NULL AS has_function,"
-                           " EXISTS (SELECT FROM pg_catalog.pg_settings WHERE name = $2) AS has_setting",
-                           {member.schema + "ha_second_backup_runs", second_repository_setting});
-    if (!found.is_true(0, "has_setting"))
-        throw Failure(member.name + " runs a release of pg_ha before 1.4", "Update and restart all members first.");
-    if (!found.is_true(0, "has_function"))
-        throw Failure("the extension pg_ha is older than 1.4",
-                      "Run ALTER EXTENSION pg_ha UPDATE in the database postgres.");
-}
-
 Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool needs_all_members) {
     Archiving archiving;
     Refusals refusals;
@@ -116,9 +103,7 @@ Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool nee
         const Address &address = archiving.members.emplace_back(address_of(members, row));
         try {
             Connection member = cluster.connect(address);
-            if (setup.second.is_given)
-                require_support_of_second(member);
-            else
+            if (!setup.second.is_given)
                 examine_member(member, setup.replace, archiving, refusals);
             const std::string query =
                 std::string("SELECT FROM pg_catalog.pg_settings WHERE name = $1 AND ") + overrides_cluster;
@@ -234,7 +219,7 @@ void change_settings(Cluster &cluster, const std::map<std::string, std::optional
     wait_for_config(cluster);
 }
 
-// The server refuses to remove the setting unless it is empty. A release before 1.4 would not know it.
+// The server refuses to remove the setting unless it is empty.
 bool turn_second_off(Cluster &cluster, Connection &primary) {
     if (repository_id_of(primary.session, Which::second).empty())
         return false;

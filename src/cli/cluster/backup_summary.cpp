@@ -26,7 +26,9 @@ std::string time_in(const Answer &row, const char *column) {
     return time_text(std::strtoll(row.text(0, column).c_str(), nullptr, 10));
 }
 
-BackupSummary read_view(Session &session, const std::string &view) {
+} // namespace
+
+BackupSummary read_backup_summary(Session &session, const std::string &view) {
     BackupSummary summary;
     std::string query = "SELECT configured, last_failure, pg_catalog.row_to_json(b) AS json";
     for (const char *column :
@@ -37,19 +39,6 @@ BackupSummary read_view(Session &session, const std::string &view) {
         summary.row = std::move(*row);
     }
     return summary;
-}
-
-} // namespace
-
-BackupSummary read_backup_summary(Session &session, const std::string &schema, bool has_view) {
-    return has_view ? read_view(session, schema + "ha_backups") : BackupSummary{};
-}
-
-BackupSummary read_second_backup_summary(Session &session, const std::string &schema) {
-    const std::string view = schema + "ha_second_backups";
-    const std::optional<Answer> found = session.try_ask("SELECT pg_catalog.to_regclass($1) AS view", {view});
-    BackupSummary summary = found && found->get(0, "view") ? read_view(session, view) : BackupSummary{};
-    return summary.row.is_true(0, "configured") ? summary : BackupSummary{};
 }
 
 std::string format_backup_summary(const BackupSummary &summary, const std::string &indent) {

@@ -14,11 +14,8 @@ struct BackupSummary {
     std::string json;   // empty: not known
 };
 
-// Without `has_view`, it sends no query, which would only put an error in the log of an older server.
-BackupSummary read_backup_summary(Session &session, const std::string &schema, bool has_view);
-
-// The same for the second repository. It has no row unless that is set up.
-BackupSummary read_second_backup_summary(Session &session, const std::string &schema);
+// `view` is ha_backups or ha_second_backups, with its schema. The summary is empty if the role may not read it.
+BackupSummary read_backup_summary(Session &session, const std::string &view);
 
 // Empty unless backups are set up.
 std::string format_backup_summary(const BackupSummary &summary, const std::string &indent = "  ");

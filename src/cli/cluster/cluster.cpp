@@ -20,8 +20,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr const char *operator_hint =
-    "Run pg_hactl on a member, as root or as the server's user. For remote use, run GRANT ha_operator TO the role, "
-    "and ALTER EXTENSION pg_ha UPDATE before that if ha_operator does not exist.";
+    "Run pg_hactl on a member, as root or as the server's user. For remote use, run GRANT ha_operator TO the role.";
 constexpr const char *superuser_hint = "This needs a superuser; the role ha_operator is not enough. "
                                        "Run pg_hactl on a member, as root or as the server's user.";
 constexpr const char *update_hint = "Install this release of pg_ha on all members and restart them. Then run "
@@ -178,21 +177,17 @@ Connection Cluster::open_named(const Conninfo &conninfo, Session::Kind kind) {
 
 void Cluster::learn_local_member(Connection &local) {
     const Answer self =
-        local.session.ask("SELECT node_name, pg_catalog.current_setting('pg_ha.replication_conninfo') AS login,"
-                          " pg_catalog.to_regproc($1) IS NOT NULL AS authorizes FROM " +
-                              local.schema + "ha_cluster",
-                          {local.schema + "ha_authorize_request"});
+        local.session.ask("SELECT node_name, pg_catalog.current_setting('pg_ha.replication_conninfo') AS login FROM " +
+                          local.schema + "ha_cluster");
     LocalMember member{local.session.conninfo(), self.text(0, "node_name"), {{named_}}, {}};
     const Answer others =
         local.session.ask("SELECT * FROM " + local.schema + "ha_members WHERE kind = 'data' AND NOT is_self");
     for (std::size_t row = 0; row < others.rows(); row++)
         member.others.push_back(address_of(others, row));
-    // With an older extension, only the user's own login can change anything on another member.
-    const bool first = self.is_true(0, "authorizes") && !names_user(named_);
     try {
         const Conninfo login = replication_login(self.text(0, "login"));
         demand_tls_as(member.logins.front().conninfo, login); // or an impostor would get a second attempt
-        member.logins.insert(first ? member.logins.begin() : member.logins.end(), {login, true});
+        member.logins.insert(names_user(named_) ? member.logins.end() : member.logins.begin(), {login, true});
     } catch (const Failure &) { // the setting is no connection string, which must not keep "status" from showing that
     }
     local_ = std::move(member);

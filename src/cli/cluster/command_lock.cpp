@@ -11,7 +11,7 @@ namespace pg_ha::cli {
 
 namespace {
 
-// Earlier releases take this key for a rotation.
+// Release 1.6 takes the same key.
 constexpr const char *command_lock_key = "8099547302466711412";
 constexpr std::chrono::seconds lock_answer_timeout{30};
 

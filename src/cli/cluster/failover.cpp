@@ -42,18 +42,6 @@ Address choose_standby(Cluster &cluster, const Verdicts &verdicts, const std::st
     throw Failure("the cluster has no server named \"" + name + "\"", "\"pg_hactl status\" lists the members.");
 }
 
-// Without a primary the extension cannot be updated, so the usual hint would not help.
-Answer check_failover(Cluster &cluster, Connection &standby) {
-    try {
-        return cluster.call(standby, "failover_check");
-    } catch (const Failure &failure) {
-        if (failure.sqlstate() != sqlstate::undefined_function)
-            throw;
-        throw Failure("pg_hactl failover needs version 1.2 of the extension",
-                      "Run SELECT ha_failover() on " + standby.name + ". It shows what may be lost and how to go on.");
-    }
-}
-
 // As far as ha_members shows: the standby is a voter, reaches a majority, and sees neither a primary nor a voter with
 // more WAL. The server checks again when it starts the election.
 bool can_win_election(Connection &standby) {
@@ -92,7 +80,7 @@ int run_failover(const FailoverOptions &options) {
                       "\"pg_hactl switchover\" moves the primary role without losing data.");
     const Address address = choose_standby(cluster, view.verdicts, options.to);
     Connection standby = cluster.connect(address);
-    const Answer check = check_failover(cluster, standby);
+    const Answer check = cluster.call(standby, "failover_check");
     const std::optional<std::string> obstacle = check.get(0, "obstacle");
     if (obstacle && standby.session.value("SELECT pg_catalog.pg_is_in_recovery()") == "f")
         throw Failure(address.name + " is a primary that cannot acknowledge commits, and only a standby can be forced",

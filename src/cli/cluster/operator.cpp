@@ -111,10 +111,7 @@ bool ask_to_hand_over(Cluster &cluster, Connection &member, const char *operatio
 // Prints and returns what the readiness checks have found.  Without a `successor`, any standby may take over.
 std::vector<std::string> warn_of_readiness(Connection &server, const std::string &successor, const std::string &expected_defect = "") {
     std::vector<std::string> warnings;
-    const auto cluster = server.session.try_ask("SELECT * FROM " + server.schema + "ha_cluster");
-    if (!cluster)
-        return warnings;
-    for (const DefectiveMember &member : defective_members(read_verdicts(server.session, server.schema, *cluster))) {
+    for (const DefectiveMember &member : defective_members(read_verdicts(server.session, server.schema))) {
         const auto is_notable = [&](const std::string &one) { return one == "other" || (is_readiness_code(one) && one != expected_defect); };
         const auto code = std::ranges::find_if(member.codes, is_notable);
         const bool stays_standby = !successor.empty() && member.name != successor && member.name != server.name;
@@ -279,11 +276,8 @@ int set(Cluster &cluster, Connection &primary, const std::string &assignment) {
 std::optional<Connection> standby_that_relays(Cluster &cluster) {
     std::optional<Connection> found;
     cluster.visit([&found](Connection &server) {
-        const auto primary = server.session.try_ask(
-            "SELECT name FROM " + server.schema +
-                "ha_members WHERE role = 'primary' AND is_primary AND liveness = 'alive' AND NOT is_self"
-                " AND pg_catalog.to_regproc($1) IS NOT NULL",
-            {server.schema + "ha_request_switchover"});
+        const auto primary = server.session.try_ask("SELECT name FROM " + server.schema +
+                                                    "ha_members WHERE role = 'primary' AND is_primary AND liveness = 'alive' AND NOT is_self");
         if (primary && primary->rows() == 1 && !server.needs_authorization)
             found.emplace(std::move(server)).name = primary->text(0, "name");
         return found.has_value();
@@ -291,14 +285,9 @@ std::optional<Connection> standby_that_relays(Cluster &cluster) {
     return found;
 }
 
-// An older server ignores what it does not know.
-void set_if_known(Session &session, const char *name, const char *value) {
-    session.ask("SELECT pg_catalog.set_config(name, $2, false) FROM pg_catalog.pg_settings WHERE name = $1", {name, value});
-}
-
 // The server checks the slots. On a terminal, its refusal becomes a question.
 bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *operation, const std::string &to, const SwitchoverOptions &options) {
-    set_if_known(primary.session, "pg_ha.refuse_slot_loss", options.accepts_slot_loss ? "off" : "on");
+    primary.session.ask(std::string("SET pg_ha.refuse_slot_loss = ") + (options.accepts_slot_loss ? "off" : "on"));
     try {
         return ask_to_hand_over(cluster, primary, operation, to);
     } catch (const Failure &failure) {
@@ -312,14 +301,14 @@ bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *o
                                                          "Drop a slot that is no longer used. To give the slots up, add --accept-slot-loss.");
         }
     }
-    set_if_known(primary.session, "pg_ha.refuse_slot_loss", "off");
-    set_if_known(primary.session, "pg_ha.slot_copy_timeout", "0");
+    primary.session.ask("SET pg_ha.refuse_slot_loss = off");
+    primary.session.ask("SET pg_ha.slot_copy_timeout = 0");
     return ask_to_hand_over(cluster, primary, operation, to);
 }
 
 } // namespace
 
-void set_end_lock_holders(Session &session, bool value) { set_if_known(session, "pg_ha.end_lock_holders", value ? "on" : "off"); }
+void set_end_lock_holders(Session &session, bool value) { session.ask(std::string("SET pg_ha.end_lock_holders = ") + (value ? "on" : "off")); }
 
 void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOptions &options, const std::string &expected_defect) {
     std::optional<Connection> asked;

@@ -37,7 +37,7 @@ int run_order(const OrderOptions &options); // throws Failure
 // It does not warn of the `expected_defect`, which the caller is about to fix.
 void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOptions &options, const std::string &expected_defect = "");
 
-// Sets pg_ha.end_lock_holders for the session's switchover or its check. A server without the setting ends them anyway.
+// Sets pg_ha.end_lock_holders for the session's switchover or its check.
 void set_end_lock_holders(Session &session, bool value);
 
 } // namespace pg_ha::cli

@@ -25,7 +25,7 @@ struct RoutedSession {
 };
 using RoutedSessions = std::vector<RoutedSession>;
 
-// All except the caller's own. Nothing if the extension lacks the view, or if the role may not read it.
+// All except the caller's own. Nothing if the role may not read the view.
 std::optional<RoutedSessions> read_routed_sessions(Session &session, const std::string &schema);
 
 // Lines for the dry run of a switchover. Empty if there is no session.

@@ -40,7 +40,7 @@ std::string vote_of(const Answer &members, std::size_t row) {
     return members.is_true(row, "in_sync_set") ? "voter, sync" : "voter";
 }
 
-std::string zones_of(const Answer &cluster) { // null, or no such column in a server of before
+std::string zones_of(const Answer &cluster) {
     const auto zones = cluster.get(0, "commit_zones");
     return !zones || zones->empty() ? "" : ", commits are in " + *zones + (*zones == "1" ? " zone" : " zones");
 }
@@ -58,19 +58,10 @@ std::string address_of(const Answer &members, std::size_t row) {
 
 bool is_alive(const Answer &members, std::size_t row) { return members.text(row, "liveness") == "alive"; }
 
-// A server before release 1.2 passes on the last role that it has heard, so it may list the primaries of two terms.
-std::string role_of(const Answer &members, std::size_t row) {
-    const std::string role = members.text(row, "role");
-    for (std::size_t other = 0; role == "primary" && other < members.rows(); other++)
-        if (members.text(other, "role") == "primary" && number(members.text(other, "term")) > number(members.text(row, "term")))
-            return "deposed";
-    return role;
-}
-
 // The name of the elected member, if it is alive and has this role.  Otherwise empty.
 std::string elected_as(const Answer &members, const std::string &role) {
     for (std::size_t row = 0; row < members.rows(); row++)
-        if (members.is_true(row, "is_primary") && is_alive(members, row) && role_of(members, row) == role)
+        if (members.is_true(row, "is_primary") && is_alive(members, row) && members.text(row, "role") == role)
             return members.text(row, "name");
     return "";
 }
@@ -82,7 +73,7 @@ std::string format_members(const View &view) {
     for (std::size_t row = 0; row < members.rows(); row++) {
         const std::string name = members.text(row, "name");
         const bool witness = members.text(row, "kind") == "witness";
-        const std::string role = is_alive(members, row) ? role_of(members, row) : "unknown";
+        const std::string role = is_alive(members, row) ? members.text(row, "role") : "unknown";
         const bool follows = !witness && is_alive(members, row) && !members.is_true(row, "is_primary") && role != "deposed";
         const std::string streams = members.is_true(row, "streaming") ? "yes" : "no";
         rows.push_back({name, address_of(members, row), witness ? "witness" : role, members.text(row, "liveness"), vote_of(members, row),
@@ -95,7 +86,7 @@ std::string format_members(const View &view) {
 // The progress of a rejoin or a removal is current although its member is down: the primary reports it.
 std::string note_of(const Answer &members, std::size_t row) {
     const std::string reason = members.text(row, "reason");
-    const bool current = is_alive(members, row) ? role_of(members, row) != "deposed"
+    const bool current = is_alive(members, row) ? members.text(row, "role") != "deposed"
                                                 : has_reason(members, row, Reason::rejoining) || has_reason(members, row, Reason::removal_planned) ||
                                                       has_reason(members, row, Reason::link_refused);
     return current || reason.empty() ? reason : "last known: " + reason;
@@ -161,17 +152,18 @@ View look_at_one(Session &session, const std::string &schema) {
     view.cluster_json = session.value("SELECT pg_catalog.row_to_json(c) FROM " + schema + "ha_cluster c");
     view.members_json = session.value("SELECT coalesce(pg_catalog.json_agg(m), '[]') FROM " + schema + "ha_members m");
     const std::string troubles = "FROM " + schema + "ha_health h WHERE problem IS NOT NULL";
-    if (auto found = session.try_ask("SELECT \"check\", problem, hint " + troubles)) { // not of release 1.0
+    if (auto found = session.try_ask("SELECT \"check\", problem, hint " + troubles)) {
         view.troubles = std::move(*found);
         view.troubles_json = session.value("SELECT coalesce(pg_catalog.json_agg(h), '[]') " + troubles);
     }
     view.last_failover = session.try_ask("SELECT *, at::timestamptz(0) AS moment, date_trunc('second', now() - at) AS age, row_to_json(f) AS json FROM " + schema +
                                          "ha_failovers f WHERE cause_code IS DISTINCT FROM 'switchover' ORDER BY at DESC LIMIT 1")
                              .value_or(Answer({}, {}));
-    view.verdicts = read_verdicts(session, schema, view.cluster);
-    view.backups = read_backup_summary(session, schema, view.verdicts.unavailable.empty());
+    view.verdicts = read_verdicts(session, schema);
+    view.backups = read_backup_summary(session, schema + "ha_backups");
     if (view.backups.row.is_true(0, "configured"))
-        view.second_backups = read_second_backup_summary(session, schema);
+        if (BackupSummary second = read_backup_summary(session, schema + "ha_second_backups"); second.row.is_true(0, "configured"))
+            view.second_backups = std::move(second);
     view.asked = view.cluster.text(0, "node_name");
     return view;
 }

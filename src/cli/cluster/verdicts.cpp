@@ -76,19 +76,15 @@ std::string consequence_of(const Answer &rows, std::size_t row) {
 
 } // namespace
 
-Verdicts read_verdicts(Session &session, const std::string &schema, const Answer &cluster) {
+Verdicts read_verdicts(Session &session, const std::string &schema) {
     Verdicts verdicts;
-    if (std::ranges::count(cluster.columns(), "expected_failover_time") == 0) {
-        verdicts.unavailable = "that needs pg_ha 1.2, and ALTER EXTENSION pg_ha UPDATE on the primary";
-        return verdicts;
-    }
     const std::string fitness = " FROM " + schema + "ha_fitness f";
     std::optional<Answer> rows =
         session.try_ask("SELECT f.*, pg_catalog.array_to_string(f.reasons, ',') AS codes,"
                         " pg_catalog.date_part('epoch', c.expected_failover_time) AS failover_seconds" +
                         fitness + ", " + schema + "ha_cluster c ORDER BY f.name");
     if (!rows) {
-        verdicts.unavailable = "reading ha_fitness needs the role pg_monitor, and pg_ha 1.2 on that server";
+        verdicts.unavailable = "reading ha_fitness needs the role pg_monitor";
         return verdicts;
     }
     verdicts.rows = std::move(*rows);

@@ -25,8 +25,7 @@ struct Verdicts {
     std::string unavailable;
 };
 
-// `cluster` is the row of ha_cluster, which shows whether the extension is new enough.
-Verdicts read_verdicts(Session &session, const std::string &schema, const Answer &cluster);
+Verdicts read_verdicts(Session &session, const std::string &schema);
 
 struct DefectiveMember {
     std::string name;

@@ -40,14 +40,6 @@ std::string cell(const Json &value) {
     return value == "" ? "''" : value.get<std::string>();
 }
 
-Connection member_with_config(Cluster &cluster) {
-    Connection member = cluster.connect();
-    if (member.session.value("SELECT pg_catalog.to_regclass($1) IS NULL", {member.schema + "ha_config"}) == "t")
-        throw Failure("the cluster-wide configuration needs version 1.2 of the extension pg_ha",
-                      "Upgrade all members, and run ALTER EXTENSION pg_ha UPDATE on the primary.");
-    return member;
-}
-
 // ---- show ----
 
 // A row like those of ha_config, for a setting that the view lacks. It is empty if the member does not know the name.
@@ -103,7 +95,7 @@ void add_own_settings(Cluster &cluster, const Answer &members, const std::string
 
 Json read_config(const ShowOptions &options) {
     Cluster cluster(options.conninfo);
-    Connection member = member_with_config(cluster);
+    Connection member = cluster.connect();
     const std::string &schema = member.schema;
     const std::vector<std::string> names = {text_array({options.names.begin(), options.names.end()})};
     const auto named = [](const std::string &name) {
@@ -220,7 +212,7 @@ int show(const ShowOptions &options) {
 
 int show_history(const Conninfo &conninfo, bool json) {
     Cluster cluster(conninfo);
-    Connection member = member_with_config(cluster);
+    Connection member = cluster.connect();
     const std::string columns =
         json ? "*" : "version, extract(epoch FROM changed_at)::pg_catalog.int8 AS at, changed_by, changes";
     const Json versions =

@@ -49,33 +49,20 @@ std::string setting_of(const ServerFacts &server, const std::string &name) {
     return found == server.settings.end() ? "" : found->second;
 }
 
-std::string sql_value(const std::string &word) {
-    const bool is_number = word.find_first_not_of("0123456789") == std::string::npos;
-    const bool is_name = word.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") == std::string::npos && word.find_first_of("0123456789") != 0;
-    if (!word.empty() && (is_number || is_name))
-        return word;
-    std::string quoted = "'";
-    for (const char c : word)
-        quoted += c == '\'' ? "''" : std::string(1, c);
-    return quoted + "'";
-}
-
-// The commands that give a setting this value, or this list of values.
-std::string set_there(const ServerFacts &server, const std::string &setting, const std::vector<std::string> &values, bool restart) {
-    std::string for_shell, for_sql;
-    for (const std::string &value : values) {
-        for_shell += (for_shell.empty() ? "" : ",") + list_entry(value);
-        for_sql += (for_sql.empty() ? "" : ",") + sql_value(value);
-    }
+// The commands that give a setting this value. Except in a list of libraries, it needs no quotes in SQL.
+std::string set_there(const ServerFacts &server, const std::string &setting, const std::string &value, bool restart) {
     // ALTER SYSTEM overrides the cluster's value, except for the restart-only settings that create and join write.
     const bool overrides_cluster = server.altered.contains(setting) && (!restart || setting == "archive_mode");
-    if (server.has_cluster_config && !overrides_cluster)
-        return "Run: pg_hactl config set " + setting + "=" + shell_argument(for_shell) + (restart ? "; then pg_hactl restart --rolling." : ".");
-    return "On " + server.name + ": ALTER SYSTEM SET " + setting + " = " + for_sql + "; then " + (restart ? "restart it" : "SELECT pg_reload_conf()") + ".";
+    if (!overrides_cluster)
+        return "Run: pg_hactl config set " + setting + "=" + shell_argument(value) + (restart ? "; then pg_hactl restart --rolling." : ".");
+    return "On " + server.name + ": ALTER SYSTEM SET " + setting + " = " + value + "; then " + (restart ? "restart it" : "SELECT pg_reload_conf()") + ".";
 }
 
-std::string set_there(const ServerFacts &server, const std::string &setting, const std::string &value, bool restart) {
-    return set_there(server, setting, std::vector{value}, restart);
+std::string preload_there(const ServerFacts &server, const std::vector<std::string> &entries) {
+    std::string list;
+    for (const std::string &entry : entries)
+        list += (list.empty() ? "" : ",") + list_entry(entry);
+    return set_there(server, "shared_preload_libraries", list, true);
 }
 
 void check_overridden_libraries(const ServerFacts &server, const OverriddenLine &line, Report &report) {
@@ -92,7 +79,7 @@ void check_overridden_libraries(const ServerFacts &server, const OverriddenLine 
     if (ignored.empty())
         return;
     // A server that preloads a missing library does not start.
-    const std::string otherwise = absent.empty() ? set_there(server, line.name, all, true)
+    const std::string otherwise = absent.empty() ? preload_there(server, all)
                                                  : "Otherwise install " + absent + ", which this host lacks, on all members, and run pg_hactl doctor again.";
     report.find("libraries", server.name, line.place + " does not load " + ignored + ", because " + line.later_place + " overrides that line",
                 "Remove the line if it is obsolete. " + otherwise);
@@ -243,7 +230,7 @@ void check_libraries(const std::vector<ServerFacts> &servers, Report &report) {
             report.omit("libraries", server.name);
         if (may_lead(server) && !own.empty() && !missing.empty())
             report.find("libraries", server.name, "shared_preload_libraries lacks " + missing + ": it would be missing after a failover to this server",
-                        "Install its package there. " + set_there(server, "shared_preload_libraries", all, true));
+                        "Install its package there. " + preload_there(server, all));
     }
 }
 
@@ -340,7 +327,7 @@ void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
             missing += (missing.empty() ? "" : "; ") + rule;
         }
         const std::string text = "its pg_hba.conf lacks these lines of " + primary->name + ": ";
-        const std::string fix = server.has_cluster_config ? " Add them for all members with pg_hactl config edit, or copy them and reload." : " Copy them and reload.";
+        const std::string fix = " Add them for all members with pg_hactl config edit, or copy them and reload.";
         if (!admitting.empty())
             report.find("clients", server.name, text + admitting, "These clients might be refused after a failover." + fix);
         if (!rejecting.empty())

@@ -80,8 +80,7 @@ struct ServerFacts {
     ClientRules clients, mappings;
     ServerTls tls;
 
-    bool has_cluster_config = false; // it supports pg_hactl config
-    std::set<std::string> altered;   // settings whose values come from ALTER SYSTEM
+    std::set<std::string> altered; // settings whose values come from ALTER SYSTEM
     std::vector<OverriddenLine> overridden;
     std::set<std::string> absent_libraries; // entries of those lines that doctor's own host has not installed
     std::vector<CheckProblem> health;       // the problems in ha_health

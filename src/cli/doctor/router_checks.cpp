@@ -24,7 +24,7 @@ bool accepts_routers(const ServerFacts &server) {
     return found != server.settings.end() && found->second == "on";
 }
 
-// Empty for the derived key. Nothing if the release lacks the setting, or if the role may not read it.
+// Empty for the derived key. Nothing if the role may not read the setting.
 std::optional<std::string> key_file_of(const ServerFacts &server) {
     const auto found = server.settings.find("pg_ha.router_key_file");
     return found == server.settings.end() ? std::nullopt : std::optional(found->second);
@@ -68,8 +68,7 @@ void check_routers(const std::vector<ServerFacts> &servers, Report &report) {
     for (const ServerFacts &server : servers)
         if (!by_router.empty() && !accepts_routers(server))
             report.find("routers", server.name, "it does not accept routers, whose clients would fail if it took over",
-                        server.settings.contains("pg_ha.routers") ? "Set pg_ha.routers = on there, and reload."
-                                                                  : "Upgrade pg_ha there to release 1.2 or later.");
+                        "Set pg_ha.routers = on there, and reload.");
     check_kind_of_key(servers, report);
 }
 

@@ -170,25 +170,15 @@ private:
     }
 
     void read_extension(const std::string &schema) {
-        const auto has_view = [&](const char *name) {
-            return session_.value("SELECT to_regclass($1) IS NOT NULL", {schema + name}) == "t";
-        };
-        facts_.has_cluster_config =
-            has_view("ha_config") &&
-            session_.value("SELECT current_setting('pg_ha.config_version', true) IS NOT NULL") == "t";
         read_value("slots", facts_.lost_wal,
                    "SELECT string_agg(member, ', ') FROM " + schema + "ha_slots WHERE state = 'dropped'");
         read_value("ports", facts_.unheard,
                    "SELECT string_agg(name, ', ') FROM " + schema + "ha_members WHERE liveness = 'unreachable'");
-        // Release 1.0 has neither view.
         if (const auto own = session_.try_ask("SELECT string_agg('pg_ha.' || name, ', ') AS names FROM " + schema +
                                               "ha_settings WHERE value <> own AND own <> 'auto' AND 'pg_ha.' || name IN"
                                               " (SELECT s.name FROM pg_settings s WHERE s.source <> 'default')"))
             facts_.overruled = own->text(0, "names");
-        if (has_view("ha_routed_sessions"))
-            facts_.routed = read_routed_sessions(session_, schema);
-        if (!has_view("ha_health") || !facts_.settings.contains("pg_ha.http_port"))
-            return;
+        facts_.routed = read_routed_sessions(session_, schema);
         attempt("health", [&] {
             const Answer rows = session_.ask("SELECT * FROM " + schema + "ha_health WHERE problem IS NOT NULL");
             for (std::size_t row = 0; row < rows.rows(); row++)

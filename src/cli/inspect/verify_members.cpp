@@ -31,13 +31,6 @@ struct VerifyOptions {
     bool json = false;
 };
 
-void require_verify_functions(Connection &member) {
-    if (member.session.value("SELECT pg_catalog.to_regproc($1) IS NULL", {member.schema + "ha_page_digests"}) == "t")
-        throw Failure("the extension pg_ha is older than 1.3",
-                      "Install this release on all members and restart them. Then run ALTER EXTENSION pg_ha UPDATE on "
-                      "the primary, in the database postgres.");
-}
-
 // Each wait for its WAL replay would take the whole delay, so it is compared only on request.
 void require_no_delay(Connection &standby) {
     const std::string delay = standby.session.value("SHOW recovery_min_apply_delay");
@@ -49,7 +42,6 @@ void require_no_delay(Connection &standby) {
 std::list<ComparedMember> connect_members(Cluster &cluster, const std::vector<std::string> &wanted) {
     std::list<ComparedMember> members(1);
     Connection &primary = members.front().connection.emplace(cluster.primary());
-    require_verify_functions(primary);
     const Answer rows = primary.session.ask("SELECT * FROM " + primary.schema + "ha_members WHERE kind = 'data'");
     for (std::size_t row = 0; row < rows.rows(); row++) {
         const Address address = address_of(rows, row);

@@ -11,29 +11,20 @@ namespace {
 
 constexpr std::size_t limit_count = recovery_parameter_names.size();
 
-// All zero for a server that does not report them, so that nothing seems to change there.
-Limits limits_of(const RollingServer &server) { return server.limits.value_or(Limits{}); }
-
 Limits primary_limits(const RollingServers &servers) {
     const auto primary = std::ranges::find_if(servers, &RollingServer::primary);
-    return primary == servers.end() ? Limits{} : limits_of(*primary);
+    return primary == servers.end() ? Limits{} : primary->limits;
 }
 
 // Whether `server` could not follow `other` as the primary, once both run with their configured value.
 bool is_below(const RollingServer &server, const RollingServer &other, std::size_t limit) {
-    return server.limits && (other.may_lead || other.primary) &&
-           limits_of(server).configured[limit] < limits_of(other).configured[limit];
+    return (other.may_lead || other.primary) && server.limits.configured[limit] < other.limits.configured[limit];
 }
 
 bool is_unequal(const RollingServers &servers, std::size_t limit) {
     return std::ranges::any_of(servers, [&](const RollingServer &server) {
         return std::ranges::any_of(servers, [&](const RollingServer &other) { return is_below(server, other, limit); });
     });
-}
-
-// A standby of an earlier release would not wait for the primary to return.
-bool all_report_limits(const RollingServers &servers) {
-    return std::ranges::all_of(servers, [](const RollingServer &server) { return server.limits.has_value(); });
 }
 
 bool primary_can_lower(const RollingServers &servers) {
@@ -46,12 +37,12 @@ bool primary_can_lower(const RollingServers &servers) {
             return false;
         wanted = true;
     }
-    return wanted && all_report_limits(servers);
+    return wanted;
 }
 
 // The value that the server would have after a restart now.
 std::uint32_t next_value(const RollingServer &server, const RollingServers &servers, std::size_t limit) {
-    const Limits own = limits_of(server);
+    const Limits &own = server.limits;
     if (own.configured[limit] >= own.running[limit])
         return own.configured[limit];
     const std::uint32_t needed = std::max(own.in_wal[limit], primary_limits(servers).running[limit]);
@@ -59,9 +50,9 @@ std::uint32_t next_value(const RollingServer &server, const RollingServers &serv
 }
 
 bool awaits_replay(const RollingServer &server, const RollingServers &servers, std::size_t limit) {
-    const Limits own = limits_of(server);
+    const Limits &own = server.limits;
     const std::uint32_t wanted = std::max(own.configured[limit], primary_limits(servers).running[limit]);
-    return server.limits && !server.primary && own.running[limit] > wanted && own.in_wal[limit] > wanted;
+    return !server.primary && own.running[limit] > wanted && own.in_wal[limit] > wanted;
 }
 
 template <class Changes> std::string describe(const RollingServer &server, const Changes &limit_changes) {
@@ -84,9 +75,7 @@ bool is_due(const RollingServer &server, const RollingServers &servers, const st
     const std::string name = recovery_parameter_names[limit];
     std::string values;
     for (const RollingServer &server : servers)
-        if (server.limits)
-            values +=
-                (values.empty() ? "" : ", ") + std::to_string(server.limits->configured[limit]) + " on " + server.name;
+        values += (values.empty() ? "" : ", ") + std::to_string(server.limits.configured[limit]) + " on " + server.name;
     throw Failure(what + ": " + name + " is configured as " + values,
                   "A standby needs at least the primary's value. Set one value for all members with "
                   "\"pg_hactl config set " +
@@ -96,13 +85,12 @@ bool is_due(const RollingServer &server, const RollingServers &servers, const st
 } // namespace
 
 std::string due_changes(const RollingServer &server, const RollingServers &servers) {
-    return describe(server, [&](std::size_t limit) {
-        return next_value(server, servers, limit) != limits_of(server).running[limit];
-    });
+    return describe(
+        server, [&](std::size_t limit) { return next_value(server, servers, limit) != server.limits.running[limit]; });
 }
 
 std::string planned_changes(const RollingServer &server, const RollingServers &servers) {
-    const Limits own = limits_of(server);
+    const Limits &own = server.limits;
     return describe(server, [&](std::size_t limit) {
         return next_value(server, servers, limit) != own.running[limit] || awaits_replay(server, servers, limit) ||
                (primary_can_lower(servers) && own.configured[limit] != own.running[limit]);
@@ -153,14 +141,14 @@ void refuse_unequal_limits(const RollingServers &servers) {
         for (const RollingServer &lower : servers)
             for (const RollingServer &higher : servers)
                 if (is_below(lower, higher, limit) &&
-                    (next_value(lower, servers, limit) < limits_of(lower).running[limit] ||
-                     next_value(higher, servers, limit) > limits_of(higher).running[limit]))
+                    (next_value(lower, servers, limit) < lower.limits.running[limit] ||
+                     next_value(higher, servers, limit) > higher.limits.running[limit]))
                     fail_as_unequal("the restart would make the limits unequal", servers, limit);
 }
 
 void require_configured_limits(const RollingServers &servers) {
     for (const RollingServer &server : servers) {
-        const Limits own = limits_of(server);
+        const Limits &own = server.limits;
         const auto limit =
             static_cast<std::size_t>(std::ranges::mismatch(own.running, own.configured).in1 - own.running.begin());
         if (limit == limit_count)
@@ -173,8 +161,7 @@ void require_configured_limits(const RollingServers &servers) {
         for (std::size_t other = 0; other < limit_count; other++)
             if (is_unequal(servers, (limit + other) % limit_count))
                 fail_as_unequal(what, servers, (limit + other) % limit_count);
-        throw Failure(what + ": lowering a limit needs pg_ha 1.2 on every member",
-                      "Upgrade all members, and run ALTER EXTENSION pg_ha UPDATE on the primary.");
+        throw Failure(what, "Run this command again.");
     }
 }
 

@@ -37,11 +37,10 @@ struct RollingServer {
     // Why it runs outdated software. Empty if it does not.
     std::string outdated{};
 
-    // The settings that a restart would change. The recovery limits are among them only if `limits` is absent.
+    // The settings that a restart would change, except the recovery limits.
     std::vector<std::string> pending{};
 
-    // Absent unless the server has ha_restart().
-    std::optional<Limits> limits{};
+    Limits limits{};
 };
 using RollingServers = std::vector<RollingServer>;
 

@@ -72,8 +72,8 @@ bool is_lasting(const Failure &failure) {
 // Including the recovery limits.
 std::set<std::string> pending_on(const RollingServer &server) {
     std::set<std::string> names(server.pending.begin(), server.pending.end());
-    for (std::size_t i = 0; server.limits && i < recovery_parameter_names.size(); i++)
-        if (server.limits->configured[i] != server.limits->running[i])
+    for (std::size_t i = 0; i < recovery_parameter_names.size(); i++)
+        if (server.limits.configured[i] != server.limits.running[i])
             names.insert(recovery_parameter_names[i]);
     return names;
 }
@@ -327,7 +327,7 @@ bool RollingRestart::stays_down(const Address &address) {
 std::string RollingRestart::restart_by_command(const Survey &before, const std::string &name) {
     const Postmaster &old = before.postmasters.at(name);
     std::string failure = run_command(old.address);
-    const bool may_fall_back = before.server(name).limits && !pending_on(before.server(name)).empty();
+    const bool may_fall_back = !pending_on(before.server(name)).empty();
     if (failure.empty() && !(may_fall_back && stays_down(old.address)))
         return "";
     if (failure.empty()) // pg_ctl of PostgreSQL 18 succeeds if a standby exits during its start
@@ -349,18 +349,16 @@ std::string RollingRestart::begin(const Survey &before, const Step &step) {
     const RollingServer &server = before.server(step.name);
     const Address &address = before.postmasters.at(step.name).address;
     const bool lowers = step.kind == StepKind::lower_limits;
-    const bool only_settings = server.limits && server.outdated.empty() && !forced_.contains(step.name);
+    const bool only_settings = server.outdated.empty() && !forced_.contains(step.name);
     if ((lowers || (only_settings && options_.command.empty())) && restart_in_place(address, lowers))
         return "";
-    if (server.limits)
-        check_configuration(address);
+    check_configuration(address);
     if (!options_.command.empty())
         return restart_by_command(before, step.name);
     std::cout << "restart " << step.name << " now, on host " << address.host << std::endl;
     if (restarted_.empty())
-        std::cout << "  HINT:  A restart in place applies only settings, and needs pg_ha 1.2 and the role ha_operator. "
-                     "To have this done for you, "
-                     "add --command 'ssh {host} systemctl restart UNIT'."
+        std::cout << "  HINT:  A restart in place applies only settings, and needs the role ha_operator. "
+                     "To have this done for you, add --command 'ssh {host} systemctl restart UNIT'."
                   << std::endl;
     return "";
 }
@@ -404,8 +402,7 @@ void RollingRestart::take(const Survey &before, const Step &step) {
         roll_back(before, step.name, failure);
     if (!command_failure.empty() && server.pending == old.pending && !due_changes(server, after.servers).empty())
         roll_back(before, step.name, command_failure);
-    if (lowers &&
-        (!server.primary || !server.limits || server.limits->running != old.limits.value_or(Limits{}).configured))
+    if (lowers && (!server.primary || server.limits.running != old.limits.configured))
         throw Failure(step.name + " did not return as the primary with the lower limits",
                       std::string("The standbys wait 30 s for it. \"pg_hactl events\" shows what happened. ") +
                           repeat_hint);

@@ -10,12 +10,10 @@ namespace {
 
 constexpr const char *start_time_query = "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time()) AS started";
 constexpr const char *other_columns =
-    ", pg_catalog.current_setting('pg_ha.replaced_files', true) AS replaced,"
+    ", s.*, pg_catalog.current_setting('pg_ha.replaced_files') AS replaced,"
     " pg_catalog.current_setting('recovery_min_apply_delay') <> '0' AS delayed,"
-    " ARRAY(SELECT name FROM pg_catalog.pg_settings WHERE pending_restart AND source <> 'override') AS pending,"
     " EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming') AS streams,"
-    " EXISTS (SELECT FROM pg_catalog.pg_stat_progress_basebackup) AS backs_up,"
-    " pg_catalog.to_regproc($1) IS NOT NULL AS has_status";
+    " EXISTS (SELECT FROM pg_catalog.pg_stat_progress_basebackup) AS backs_up FROM ";
 
 // Of an array of numbers or of settings' names, which need no quotes.
 std::vector<std::string> elements_of(const std::string &array) {
@@ -34,41 +32,20 @@ RecoveryParameters limits_of_array(const std::string &array) {
     return limits;
 }
 
-std::string outdated_software(const std::optional<std::string> &replaced) {
-    if (!replaced)
-        return "a pg_ha before 1.1";
-    return replaced->empty() ? "" : *replaced + " replaced since its start";
-}
-
-// The extension may have been updated although this server still runs the library of an earlier release.
-std::optional<Answer> restart_status(Connection &member, const Answer &general) {
-    if (!general.is_true(0, "has_status"))
-        return std::nullopt;
-    try {
-        return member.session.ask("SELECT * FROM " + member.schema + "ha_restart_status()");
-    } catch (const Failure &failure) {
-        if (failure.sqlstate() != sqlstate::undefined_function)
-            throw;
-        return std::nullopt;
-    }
-}
-
 void query_member(Cluster &cluster, RollingServer &server, Postmaster &postmaster) {
     Connection member = cluster.connect(postmaster.address, Session::Kind::brief);
-    const Answer general =
-        member.session.ask(std::string(start_time_query) + other_columns, {member.schema + "ha_restart_status"});
-    postmaster.started = general.text(0, "started");
-    postmaster.sends_base_backup = general.is_true(0, "backs_up");
-    server.outdated = outdated_software(general.get(0, "replaced"));
-    server.streams = server.streams && general.is_true(0, "streams"); // a heartbeat may predate its restart
-    server.delayed = general.is_true(0, "delayed");
-    const std::optional<Answer> status = restart_status(member, general);
-    server.pending = elements_of(status.value_or(general).text(0, "pending"));
-    if (!status)
-        return;
-    postmaster.failure = status->text(0, "failure");
-    server.limits = {limits_of_array(status->text(0, "limits")), limits_of_array(status->text(0, "configured_limits")),
-                     limits_of_array(status->text(0, "wal_limits"))};
+    const Answer status =
+        member.session.ask(std::string(start_time_query) + other_columns + member.schema + "ha_restart_status() s");
+    postmaster.started = status.text(0, "started");
+    postmaster.sends_base_backup = status.is_true(0, "backs_up");
+    postmaster.failure = status.text(0, "failure");
+    if (const std::string replaced = status.text(0, "replaced"); !replaced.empty())
+        server.outdated = replaced + " replaced since its start";
+    server.streams = server.streams && status.is_true(0, "streams"); // a heartbeat may predate its restart
+    server.delayed = status.is_true(0, "delayed");
+    server.pending = elements_of(status.text(0, "pending"));
+    server.limits = {limits_of_array(status.text(0, "limits")), limits_of_array(status.text(0, "configured_limits")),
+                     limits_of_array(status.text(0, "wal_limits"))};
     for (const char *limit : recovery_parameter_names)
         std::erase(server.pending, limit);
 }
@@ -110,7 +87,7 @@ Survey take_survey(Cluster &cluster) {
     return survey;
 }
 
-// Each standby is asked itself, because an older server does not pass that state on.
+// Each standby is asked itself, because a heartbeat may predate its restart.
 std::string unchecked_standby(Cluster &cluster, const Survey &survey) {
     const auto row_on = [&](const RollingServer &asked, const std::string &name) {
         Connection member = cluster.connect(survey.postmasters.at(asked.name).address, Session::Kind::brief);

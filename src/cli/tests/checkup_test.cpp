@@ -34,7 +34,7 @@ TEST(Checkup, NamesTheMemberAndTheCure) {
     EXPECT_EQ(report.findings()[0].where, "db1");
     EXPECT_NE(report.findings()[0].cure.find("pg_drop_replication_slot"), std::string::npos);
     EXPECT_EQ(report.findings()[1].where, "db2");
-    EXPECT_NE(report.findings()[1].cure.find("max_connections = 100"), std::string::npos);
+    EXPECT_NE(report.findings()[1].cure.find("config set max_connections=100"), std::string::npos);
 }
 
 TEST(Checkup, ReportsAnArchiverOnceWhetherItIsStuckOrFails) {
@@ -104,14 +104,11 @@ TEST(Checkup, KnowsALibraryInEverySpelling) {
     ServerFacts first = healthy("db1"), second = healthy("db2");
     first.settings["shared_preload_libraries"] = "$libdir/pg_ha, \"$libdir/x.so\"";
     second.settings["shared_preload_libraries"] = "pg_ha";
-    const auto only_hint = [&] {
-        Report report;
-        check_servers({first, second}, report);
-        return report.findings().size() == 1 ? report.findings()[0].cure : report.for_people();
-    };
-    EXPECT_EQ(only_hint(), "Install its package there. On db2: ALTER SYSTEM SET shared_preload_libraries = pg_ha,'$libdir/x.so'; then restart it.");
-    second.has_cluster_config = true;
-    EXPECT_EQ(only_hint(), "Install its package there. Run: pg_hactl config set shared_preload_libraries='pg_ha,$libdir/x.so'; then pg_hactl restart --rolling.");
+    Report report;
+    check_servers({first, second}, report);
+    ASSERT_EQ(report.findings().size(), 1u) << report.for_people();
+    EXPECT_EQ(report.findings()[0].cure,
+              "Install its package there. Run: pg_hactl config set shared_preload_libraries='pg_ha,$libdir/x.so'; then pg_hactl restart --rolling.");
 }
 
 TEST(Checkup, GivesValuesWithTheirUnits) {

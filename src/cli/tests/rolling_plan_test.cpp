@@ -23,18 +23,16 @@ protected:
         }
     }
 
-    static Limits &limits(RollingServer &server) { return server.limits ? *server.limits : server.limits.emplace(); }
-
     void configure(std::size_t limit, std::uint32_t value) {
         for (RollingServer &server : servers)
-            limits(server).configured[limit] = value;
+            server.limits.configured[limit] = value;
     }
 
     void promote(RollingServer &winner) {
         for (RollingServer &server : servers) {
             server.primary = &server == &winner;
-            if (server.limits && !server.delayed)
-                limits(server).in_wal = limits(winner).running;
+            if (!server.delayed)
+                server.limits.in_wal = winner.limits.running;
         }
     }
 
@@ -50,7 +48,7 @@ protected:
             steps += (lowers ? " lower:" : server.primary ? " switch:" : " ") + server.name;
             if (server.primary && !lowers)
                 promote(servers[&server == servers.data() ? 1 : 0]);
-            Limits &own = limits(server);
+            Limits &own = server.limits;
             for (std::size_t limit = 0; limit < own.running.size(); limit++)
                 own.running[limit] = std::max(own.configured[limit], lowers ? 0 : own.in_wal[limit]);
             if (lowers)
@@ -60,7 +58,7 @@ protected:
             forced.erase(server.name);
             RollingServer &primary = *std::ranges::find_if(servers, &RollingServer::primary);
             for (RollingServer &other : servers)
-                EXPECT_EQ(why_cannot_follow(limits(other).running, limits(primary).running), "") << steps;
+                EXPECT_EQ(why_cannot_follow(other.limits.running, primary.limits.running), "") << steps;
         }
         return steps;
     }
@@ -109,7 +107,7 @@ TEST_F(RollingPlan, NewSoftwareComesBeforeALowerLimit) {
 TEST_F(RollingPlan, ForcedServersRestartOnce) { EXPECT_EQ(run({"db1", "db2", "db3"}), " db2 db3 switch:db1"); }
 
 TEST_F(RollingPlan, ALimitDoesNotRiseOnOnePossiblePrimaryAlone) {
-    limits(servers[2]).configured[connections] = 200;
+    servers[2].limits.configured[connections] = 200;
     EXPECT_EQ(failure_of(refuse_unequal_limits), "the restart would make the limits unequal: max_connections is "
                                                  "configured as 100 on db1, 100 on db2, 200 on db3");
     servers[2].may_lead = false;
@@ -118,20 +116,13 @@ TEST_F(RollingPlan, ALimitDoesNotRiseOnOnePossiblePrimaryAlone) {
 
 TEST_F(RollingPlan, ALimitThatIsLowerOnOneServerAloneIsReported) {
     for (RollingServer &server : servers) {
-        limits(server).configured[connections] = 50;
+        server.limits.configured[connections] = 50;
         EXPECT_EQ(failure_of(refuse_unequal_limits), "") << "a software update may go ahead";
         EXPECT_EQ(run(), "");
         EXPECT_TRUE(failure_of(require_configured_limits)
                         .starts_with(server.name + " keeps max_connections = 100 instead of 50: max_connections is"));
-        limits(server).configured[connections] = 100;
+        server.limits.configured[connections] = 100;
     }
-}
-
-TEST_F(RollingPlan, ALimitDoesNotFallBesideAnEarlierRelease) {
-    configure(connections, 50);
-    servers[2].limits.reset();
-    EXPECT_EQ(run(), "");
-    EXPECT_NE(failure_of(require_configured_limits).find("needs pg_ha 1.2"), std::string::npos);
 }
 
 TEST_F(RollingPlan, AStandbyKeepsItsLimitUntilItHasReplayedTheLowerOne) {

@@ -67,11 +67,11 @@ std::string shown(const View &view) {
     return text;
 }
 
-// As a server of release 1.1 reports it just after a failover from db1 to db2.
+// Just after a failover from db1 to db2.
 View after_failover(const char *old_liveness) {
     View view = healthy();
     view.members = Answer({"name", "role", "liveness", "is_primary", "term", "reason", "reason_codes"},
-                          {{"db1", "primary", old_liveness, "f", "9", "open for writes on timeline 9", "{}"},
+                          {{"db1", "deposed", old_liveness, "f", "9", "open for writes on timeline 9", "{}"},
                            {"db2", "primary", "alive", "t", "10", "open for writes on timeline 10", "{}"}});
     return view;
 }

@@ -214,16 +214,15 @@ void note_smaller_lock_table(const LocalServer &server, const UpgradePlan &plan,
         notes.push_back("the new version needs max_locks_per_transaction = " + doubled + " for as many locks as now");
 }
 
-// ha_routed_sessions may be missing before ALTER EXTENSION pg_ha UPDATE.
 void note_ending_sessions(const LocalServer &server, std::vector<std::string> &notes) {
     Session session = upgrade_session(server);
-    const auto ending = session.try_ask("WITH routed AS (TABLE " + session.required_schema() + "ha_routed_sessions)" +
-                                        " SELECT count(*) + (SELECT count(*) FROM routed WHERE pid = 0) AS count"
-                                        " FROM pg_stat_activity WHERE backend_type = 'client backend'"
-                                        " AND application_name !~ '^pg_ha'"
-                                        " AND pid NOT IN (SELECT pid FROM routed WHERE can_move)");
-    if (ending && ending->text(0, "count") != "0")
-        notes.push_back("sessions that no router can move will end (now: " + ending->text(0, "count") + ")");
+    const Answer ending = session.ask("WITH routed AS (TABLE " + session.required_schema() + "ha_routed_sessions)" +
+                                      " SELECT count(*) + (SELECT count(*) FROM routed WHERE pid = 0) AS count"
+                                      " FROM pg_stat_activity WHERE backend_type = 'client backend'"
+                                      " AND application_name !~ '^pg_ha'"
+                                      " AND pid NOT IN (SELECT pid FROM routed WHERE can_move)");
+    if (ending.text(0, "count") != "0")
+        notes.push_back("sessions that no router can move will end (now: " + ending.text(0, "count") + ")");
 }
 
 // The export of the statistics stands for their import.
