@@ -57,10 +57,6 @@ bool names_user(const Conninfo &conninfo) {
            std::getenv("PGSERVICE") != nullptr;
 }
 
-bool is_missing(const Failure &failure) {
-    return failure.sqlstate() == sqlstate::undefined_function || failure.sqlstate() == sqlstate::undefined_table;
-}
-
 // Another login may succeed. A missing password counts, and so does a refusal without a SQLSTATE, as by TLS.
 bool is_refused_login(const Failure &failure) {
     const std::string &state = failure.sqlstate();
@@ -339,24 +335,11 @@ Answer Cluster::call(Connection &member, std::string_view operation, const Param
             return request(member, operation, arguments);
         return member.session.run(statement_of(*known, member.schema), arguments, hides_notices_);
     } catch (const Failure &failure) {
-        if (is_missing(failure))
+        if (failure.sqlstate() == sqlstate::undefined_function) // an operation that 1.6 lacks
             throw with_hint(failure, update_hint);
         if (known->privilege == Privilege::superuser && failure.hint() == operator_hint)
             throw with_hint(failure, superuser_hint);
         throw;
-    }
-}
-
-void Cluster::call_or_run(Connection &member, std::string_view operation, const Parameters &arguments,
-                          const std::vector<std::string> &statements) {
-    try {
-        call(member, operation, arguments);
-    } catch (const Failure &failure) {
-        const bool unavailable = is_missing(failure) || failure.sqlstate() == sqlstate::insufficient_privilege;
-        if (!unavailable || member.needs_authorization)
-            throw;
-        for (const std::string &statement : statements)
-            member.session.ask(statement);
     }
 }
 

@@ -63,11 +63,6 @@ public:
     // that the outcome is unknown.
     Answer call(Connection &member, std::string_view operation, const Parameters &arguments = {});
 
-    // The same for an operation that 1.2 has added in place of `statements`. These are run instead if the extension
-    // is older, or if the user's role has only the privileges that they need.
-    void call_or_run(Connection &member, std::string_view operation, const Parameters &arguments,
-                     const std::vector<std::string> &statements);
-
     // For a client that follows the primary. In place of the local socket alone, it lists all data members.
     Conninfo client_conninfo();
 

@@ -156,20 +156,14 @@ Conninfo through_router(Conninfo writer, const Conninfo &router, const std::stri
 
 class Table {
 public:
-    // `own_login`: the client has the user's login, so a table that the user creates is of use to it.
-    Table(Cluster &cluster, const std::string &writer, bool own_login) : cluster_(cluster) {
+    Table(Cluster &cluster, const std::string &writer) : cluster_(cluster) {
         Connection primary = cluster_.primary();
-        if (own_login)
-            cluster_.call_or_run(primary, "drill_table", {writer},
-                                 {std::string("DROP TABLE IF EXISTS ") + table, // of a drill that was cut off
-                                  std::string("CREATE TABLE ") + table + " (id bigint PRIMARY KEY)"});
-        else
-            cluster_.call(primary, "drill_table", {writer});
+        cluster_.call(primary, "drill_table", {writer});
     }
     ~Table() {
         try {
             Connection primary = cluster_.primary();
-            cluster_.call_or_run(primary, "drill_table", {std::nullopt}, {std::string("DROP TABLE ") + table});
+            cluster_.call(primary, "drill_table", {std::nullopt});
         } catch (const std::exception &error) {
             std::cerr << "WARNING:  table " << table << " stays: " << error.what() << "\n";
         } catch (const os::Stopped &) {
@@ -197,13 +191,12 @@ int run_drill(const DrillOptions &options) {
     std::cout << format_status(before, judge(before)) << std::endl;
     const std::string first = before.cluster.text(0, "primary_name");
     Conninfo writer = cluster.client_conninfo();
-    const bool own_login = writer.text() == options.conninfo.text();
     writer.set("target_session_attrs", "primary");
     const bool routed = !options.router.text().empty();
     const Conninfo clients_login = routed ? through_router(writer, options.router, before.cluster.text(0, "cluster_id")) : writer;
     if (routed)
         std::cout << "the client connects through the router at " << host_and_port(clients_login.get("host"), clients_login.get("port")) << std::endl;
-    const Table made(cluster, Session(writer).value("SELECT current_user"), own_login);
+    const Table made(cluster, Session(writer).value("SELECT current_user"));
     DrillClient client(clients_login, table);
     const auto hand_over_to = [&](const std::string &name) { return [&cluster, &options, name] { switch_over(cluster, name, options.switchover); }; };
     if (options.kill.empty())

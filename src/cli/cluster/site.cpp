@@ -53,7 +53,7 @@ void set_voter(Cluster &cluster, const SiteServer &server, bool on) {
     if (member.session.value("SELECT pg_catalog.current_setting('pg_ha.voter')") == wanted)
         return;
     std::cout << server.name << (on ? " becomes a voter" : " becomes a read replica") << std::endl;
-    cluster.call_or_run(member, "set_voter", {wanted}, {"ALTER SYSTEM SET pg_ha.voter = " + wanted, "SELECT pg_catalog.pg_reload_conf()"});
+    cluster.call(member, "set_voter", {wanted});
 }
 
 // why_not: empty when it has come about.

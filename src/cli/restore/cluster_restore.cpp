@@ -19,7 +19,6 @@
 #include "member_steps.hpp"
 #include "new_primary.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 #include "repetition.hpp"
 #include "restored_copy.hpp"
 
@@ -60,7 +59,6 @@ private:
     void check_archiving();
     void check_primary() const;
 
-    void claim_members() const;
     void stop_member(const std::string &name);
     void archive();
     void archive_or_postpone();
@@ -315,20 +313,11 @@ void ClusterRestore::confirm() const {
 
 // ---- the actions ----
 
-// If the command is interrupted, "pg_hactl status" on a member that still runs has to know of the restore.
-void ClusterRestore::claim_members() const {
-    try {
+void ClusterRestore::stop_member(const std::string &name) {
+    // If the command is interrupted, "pg_hactl status" on a member that still runs has to know of the restore.
+    if (ends_of_wal_.empty() && journal_.stage == RestoreStage::stopping)
         for (const RestoreMember &member : included_members())
             (void)take_on(member.name, request(MemberStep::claim));
-    } catch (const Failure &) {
-        // Release 1.3 lacks this step. The stop reports any other failure.
-        os::leave_if_stopped();
-    }
-}
-
-void ClusterRestore::stop_member(const std::string &name) {
-    if (ends_of_wal_.empty() && journal_.stage == RestoreStage::stopping)
-        claim_members();
     const StepReply reply = take_on(name, request(MemberStep::retire));
     std::cout << "  the old data of " << name << " is in " << reply.old_data.at(0) << std::endl;
     ends_of_wal_[name] = reply.end_of_wal;

@@ -190,8 +190,8 @@ struct UpgradeRequest {
     std::string sender;
     UpgradePlan plan;
 
-    // A sender before release 1.5 would ignore the obstacles of a reply, so it must get them as an error.
-    bool reads_obstacles = false;
+    // Without it, a member of 1.6 reports its obstacles as one error.
+    bool reads_obstacles = true;
 
     // Such a step has a timeout. A rehearsal has none, because its time depends on the schema.
     [[nodiscard]] bool only_checks() const {

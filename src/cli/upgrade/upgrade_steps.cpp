@@ -187,8 +187,6 @@ UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &
         begin_on_member(host, request);
         Refusals obstacles;
         UpgradeReply reply = check_upgrade_host(host, request.member == request.plan.primary, obstacles);
-        if (!request.reads_obstacles)
-            obstacles.raise();
         for (const Failure &obstacle : obstacles.all())
             reply.obstacles.push_back({obstacle.what(), obstacle.hint()});
         return reply;
@@ -259,8 +257,8 @@ UpgradeReply UpgradeHosts::take(const std::string &name, UpgradeStep step, int i
     const auto member = std::ranges::find(plan_.members, name, &UpgradeMember::name);
     if (member == plan_.members.end())
         throw Failure(name + " has not taken part in the upgrade", "Switch over to a member that has.");
-    return hosts_.take<UpgradeReply>({name, member->host, member->port},
-                                     UpgradeRequest{step, name, own_name_, plan_, true}, input);
+    return hosts_.take<UpgradeReply>({name, member->host, member->port}, UpgradeRequest{step, name, own_name_, plan_},
+                                     input);
 }
 
 UpgradeReply UpgradeHosts::take_on_primary(UpgradeStep step) const {
