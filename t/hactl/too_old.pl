@@ -11,6 +11,7 @@ use Test::More;
 
 my $cluster = PgHaBackup->new(nodes => [qw(london paris)]);
 my $ctl = PgHaCtl->new($cluster);
+my ($dir, $pg_hactl) = ($cluster->dir, "$cluster->{bindir}/pg_hactl");
 $cluster->start_with_backups;
 my $primary = $cluster->wait_primary;
 my ($standby) = grep { $_ ne $primary } $cluster->names;
@@ -34,7 +35,9 @@ $cluster->must_run($cluster->hactl_command($primary, 'backup', @$_))
 $cluster->poll($primary, q{SELECT kind || ' ' || outcome FROM ha_backup_history WHERE kind <> 'check' ORDER BY 1},
     "diff failed\nfull ok\nverify ok", 'the commands that the server starts work');
 $cluster->hactl_says($primary, 0, qr/This restores/, 'a restore passes its checks', qw(restore --cluster --to latest),
-    '--dry-run', '--command', "$cluster->{bindir}/pg_hactl {arguments} -D $cluster->{dir}/{name}");
+    '--dry-run', '--command',
+    qq{sh -c 'echo "\$3" >$dir/request; exec "\$0" "\$@"' $pg_hactl {arguments} -D $dir/{name}});
+like(pack('H*', PgHaCluster::read_file("$dir/request")), qr/release.\d[.]\d/, '... and its steps name the release');
 claim_sql('1.6');
 is($cluster->sql($primary, 'SELECT paused FROM ha_cluster'), 'f', 'the refused command has changed nothing');
 $ctl->says(0, qr/^elections go on/, 'the SQL of 1.6 is enough', 'resume', '-d', $ctl->conninfo($standby));

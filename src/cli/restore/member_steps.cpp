@@ -9,6 +9,7 @@
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
+#include "core/version.hpp"
 #include "http/events.hpp"
 #include "last_wal.hpp"
 #include "member/kept_data.hpp"
@@ -229,6 +230,7 @@ RestoreHosts::RestoreHosts(const LocalServer &server, const std::string &own_nam
 
 StepReply RestoreHosts::take(const RestoreMember &member, StepRequest request) const {
     request.member = member.name;
+    request.release = library_version;
     return hosts_.take<StepReply>({member.name, member.host, std::to_string(member.port)}, request);
 }
 

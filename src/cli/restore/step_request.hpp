@@ -32,6 +32,9 @@ struct StepRequest {
     // Of check, once the copy is complete: the OIDs of its tablespaces.
     std::vector<std::string> tablespaces{};
 
+    // The sender's release, by which a later one can refuse it. It is empty for 1.6.
+    std::string release{};
+
     [[nodiscard]] bool only_checks() const { return kind == MemberStep::check || kind == MemberStep::list_old_data; }
 
     static void keys(auto &self, auto &key) {
@@ -44,6 +47,7 @@ struct StepRequest {
         key.required("peers", self.peers);
         key.required("bytes", self.bytes);
         key.optional("tablespaces", self.tablespaces);
+        key.optional("release", self.release);
     }
 };
 

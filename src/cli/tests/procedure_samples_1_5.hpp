@@ -13,7 +13,7 @@ void for_each_procedure_record_of_1_5(auto visit) {
     RestoreJournal journal = restore_journal();
     journal.last_commit = 1798379700000000;
     visit("restore/journal", journal);
-    visit("upgrade/request", UpgradeRequest{UpgradeStep::check, "db2", "db1", upgrade_plan(), true});
+    visit("upgrade/request", UpgradeRequest{UpgradeStep::check, "db2", "db1", upgrade_plan()});
     visit("upgrade/reply", UpgradeReply{.obstacles = {{"an extension is missing", "Install it."}}});
 }
 

@@ -43,7 +43,7 @@ void for_each_upgrade_record_of_1_6(auto visit) {
                                                  .is_discarding = true,
                                                  .losses = {upgrade_loss()}});
     visit("upgrade/journal", UpgradeJournal{UpgradeStage::done, {"a changed view"}});
-    visit("upgrade/request", UpgradeRequest{UpgradeStep::discard, "db2", "db1", plan_without_backup(), true});
+    visit("upgrade/request", UpgradeRequest{UpgradeStep::discard, "db2", "db1", plan_without_backup()});
     visit("upgrade/reply", UpgradeReply{.new_collations = {change}});
     visit("upgrade/full_reply", UpgradeReply{.notes = {"a note"},
                                              .rehearsal_seconds = 2.5,

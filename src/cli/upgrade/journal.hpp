@@ -190,6 +190,9 @@ struct UpgradeRequest {
     std::string sender;
     UpgradePlan plan;
 
+    // The sender's release, by which a later one can refuse it. It is empty for 1.6.
+    std::string release{};
+
     // Without it, a member of 1.6 reports its obstacles as one error.
     bool reads_obstacles = true;
 
@@ -204,6 +207,7 @@ struct UpgradeRequest {
         key.required("sender", self.sender);
         key.required("plan", self.plan);
         key.optional("reads_obstacles", self.reads_obstacles);
+        key.optional("release", self.release);
     }
 };
 

@@ -5,6 +5,7 @@
 #include "cli/host/host_member.hpp"
 #include "cli/host/restart_checks.hpp"
 #include "client/wait.hpp"
+#include "core/version.hpp"
 #include "debian_move.hpp"
 #include "driver/password_file.hpp"
 #include "host_check.hpp"
@@ -257,8 +258,8 @@ UpgradeReply UpgradeHosts::take(const std::string &name, UpgradeStep step, int i
     const auto member = std::ranges::find(plan_.members, name, &UpgradeMember::name);
     if (member == plan_.members.end())
         throw Failure(name + " has not taken part in the upgrade", "Switch over to a member that has.");
-    return hosts_.take<UpgradeReply>({name, member->host, member->port}, UpgradeRequest{step, name, own_name_, plan_},
-                                     input);
+    return hosts_.take<UpgradeReply>({name, member->host, member->port},
+                                     UpgradeRequest{step, name, own_name_, plan_, library_version}, input);
 }
 
 UpgradeReply UpgradeHosts::take_on_primary(UpgradeStep step) const {
