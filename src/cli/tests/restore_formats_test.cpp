@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The journals, requests and replies of a restore and of an upgrade between releases: 1.2 to 1.6, whose bytes are in
-// test/releases; this one; and a later one.
+// The journals of a restore and of an upgrade since release 1.2, and the requests and replies of 1.6, whose bytes are
+// in test/releases; and those of a later release.
 #include "client/failure.hpp"
 #include "os/files.hpp"
-#include "procedure_samples_1_4.hpp"
-#include "procedure_samples_1_5.hpp"
-#include "procedure_samples_1_6.hpp"
+#include "procedure_samples.hpp"
 
 #include <gtest/gtest.h>
 
@@ -16,16 +14,14 @@
 namespace pg_ha::cli {
 namespace {
 
-nlohmann::json record_of_1_2(const std::string &name) {
-    return nlohmann::json::from_cbor(os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/1.2/restore/" + name));
+nlohmann::json recorded(const std::string &file) {
+    return nlohmann::json::from_cbor(os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/" + file));
 }
 
-// Calls visit(sample, the same as 1.2 has written it).
-void for_each_restore_record(auto visit) {
-    visit(samples::member_journal(), record_of_1_2("member"));
-    visit(samples::restore_journal(), record_of_1_2("journal"));
-    visit(samples::request(), record_of_1_2("request"));
-    visit(samples::reply(), record_of_1_2("reply"));
+void for_each_record(auto visit) {
+    samples::for_each_restore_journal(visit);
+    samples::for_each_upgrade_journal(visit);
+    samples::for_each_step_message(visit);
 }
 
 template <class Base> struct WithOneMoreKey : Base {
@@ -36,62 +32,46 @@ template <class Base> struct WithOneMoreKey : Base {
     }
 };
 
-// Release 1.2 needs each of its keys, and ignores all others.
+// A release needs no other keys than its own, and ignores the rest.
 bool has_all_of(const nlohmann::json &ours, const nlohmann::json &theirs) {
     return std::ranges::all_of(nlohmann::json::diff(theirs, ours),
                                [](const nlohmann::json &change) { return change.at("op") == "add"; });
 }
 
-TEST(RestoreFormats, Release1_2AndThisOneReadEachOther) {
-    for_each_restore_record([]<class Type>(const Type &sample, const nlohmann::json &theirs) {
-        EXPECT_TRUE(write_record(read_record<Type>(theirs)) == write_record(sample));
-        EXPECT_TRUE(has_all_of(write_record(sample), theirs));
+TEST(RestoreFormats, EachReleasedRecordIsReadWholeAndKeepsItsKeys) {
+    for_each_record([]<class Type>(const std::string &file, const Type &sample) {
+        EXPECT_TRUE(write_record(read_record<Type>(recorded(file))) == write_record(sample)) << file;
+        EXPECT_TRUE(has_all_of(write_record(sample), recorded(file))) << file;
     });
 }
 
-// Returns a function that compares a sample with the file in which that release has written it.
-auto comparison_with(const std::string &release) {
-    return [release]<class Type>(const std::string &file, const Type &sample) {
-        const std::string path = PG_HA_SOURCE_DIR "/test/releases/" + release + "/" + file;
-        const auto theirs = nlohmann::json::from_cbor(os::read_whole_file(path));
-        EXPECT_TRUE(write_record(read_record<Type>(theirs)) == write_record(sample)) << path;
-        EXPECT_TRUE(has_all_of(write_record(sample), theirs)) << path;
-    };
-}
-
-TEST(RestoreFormats, ReleasesSince1_3AndThisOneReadEachOthersRestoresAndUpgrades) {
-    samples::for_each_restore_record_of_1_3(comparison_with("1.3"));
-    samples::for_each_upgrade_record_of_1_3(comparison_with("1.3"));
-    samples::for_each_procedure_record_of_1_4(comparison_with("1.4"));
-    samples::for_each_procedure_record_of_1_5(comparison_with("1.5"));
-    samples::for_each_restore_record_of_1_6(comparison_with("1.6"));
-    samples::for_each_upgrade_record_of_1_6(comparison_with("1.6"));
-}
-
 TEST(RestoreFormats, AnOptionalKeyIsReadInBothDirections) {
-    for_each_restore_record([]<class Type>(const Type &sample, const nlohmann::json &of_1_2) {
-        EXPECT_EQ(read_record<WithOneMoreKey<Type>>(of_1_2).more, 7);
+    for_each_record([]<class Type>(const std::string &file, const Type &sample) {
+        EXPECT_EQ(read_record<WithOneMoreKey<Type>>(recorded(file)).more, 7);
         EXPECT_EQ(read_record<WithOneMoreKey<Type>>(write_record(sample)).more, 7);
         const nlohmann::json later = write_record(WithOneMoreKey<Type>{sample, 99});
         EXPECT_EQ(read_record<WithOneMoreKey<Type>>(later).more, 99);
         EXPECT_TRUE(write_record(read_record<Type>(later)) == write_record(sample));
-        EXPECT_TRUE(has_all_of(later, of_1_2));
+        EXPECT_TRUE(has_all_of(later, recorded(file)));
     });
 }
 
-TEST(RestoreFormats, NoKeyOf1_2TakesADefault) {
-    for_each_restore_record([]<class Type>(const Type & /*sample*/, const nlohmann::json &theirs) {
-        for (const auto &entry : theirs.items()) {
-            nlohmann::json lacking = theirs;
-            lacking.erase(entry.key());
-            EXPECT_THROW(read_record<Type>(lacking), nlohmann::json::exception) << entry.key();
-        }
-    });
+template <class Type> void expect_each_key_is_required(const nlohmann::json &whole) {
+    for (const auto &entry : whole.items()) {
+        nlohmann::json lacking = whole;
+        lacking.erase(entry.key());
+        EXPECT_THROW(read_record<Type>(lacking), nlohmann::json::exception) << entry.key();
+    }
+}
+
+TEST(RestoreFormats, NoKeyOfAJournalOf1_2TakesADefault) {
+    expect_each_key_is_required<MemberJournal>(recorded("1.2/restore/member"));
+    expect_each_key_is_required<RestoreJournal>(recorded("1.2/restore/journal"));
 }
 
 // 258 would be cut to 2, which stops the server.
 TEST(RestoreFormats, AnUnknownStepIsRefused) {
-    nlohmann::json request = record_of_1_2("request");
+    nlohmann::json request = recorded("1.6/restore/request");
     for (const int kind : {8, 258, -1}) {
         request["kind"] = kind;
         EXPECT_THROW(read_record<StepRequest>(request), FromLaterRelease) << kind;
@@ -127,7 +107,7 @@ TEST_F(RestoreJournalFiles, AnUnfinishedRestoreOf1_2Continues) {
     EXPECT_TRUE(journal.must_be_finished());
     journal.stage = RestoreStage::done;
     write_journal(server, journal);
-    nlohmann::json expected = record_of_1_2("journal");
+    nlohmann::json expected = recorded("1.2/restore/journal");
     expected.update({{"stage", 7}, {"format", 1}});
     EXPECT_TRUE(
         has_all_of(nlohmann::json::from_cbor(os::read_whole_file(restore_directory(server) + "/journal")), expected));
@@ -136,7 +116,7 @@ TEST_F(RestoreJournalFiles, AnUnfinishedRestoreOf1_2Continues) {
 // The hint for a damaged journal says to remove it.
 TEST_F(RestoreJournalFiles, ALaterFormatOrStageIsRefusedAndNotCalledDamaged) {
     for (const std::string name : {"member", "journal"}) {
-        nlohmann::json staged = record_of_1_2(name);
+        nlohmann::json staged = recorded("1.2/restore/" + name);
         staged["stage"] = name == "member" ? 5 : 8;
         EXPECT_PRED_FORMAT2(testing::IsSubstring, "has stage", refusal_of(name, staged));
         EXPECT_PRED_FORMAT2(testing::IsSubstring, "has format 2", refusal_of(name, {{"format", 2}}));

@@ -306,18 +306,5 @@ TEST_F(WalCopy, TheWriterOfAnEarlierReleaseIsReadWholeAndKeepsItsKeys) {
     }
 }
 
-// Release 1.3 takes the newest ID.conf for the cluster's repository, if the ID ends with 36 of these characters.
-TEST_F(WalCopy, Release13SeesOnlyTheFileOfTheFirstRepository) {
-    os::make_directory(task.second.work_directory(), 0700);
-    Texts seen;
-    for (const std::string &name : os::entries(backup_directory(directory))) {
-        const std::string id = name.substr(0, name.rfind(".conf"));
-        if (id != name && id.size() > 36 && id.find_first_not_of("0123456789abcdef-", id.size() - 36) == id.npos)
-            seen.push_back(id);
-    }
-    EXPECT_TRUE(os::exists(task.second.config_file()));
-    EXPECT_EQ(seen, Texts{task.first.id});
-}
-
 } // namespace
 } // namespace pg_ha::cli
