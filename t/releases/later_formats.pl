@@ -10,14 +10,14 @@ use PgHaCluster;
 use PgHaCtl;
 use Test::More;
 
-my $request = PgHaCluster::from_tree('test/releases/1.2/restore/request');
+my $request = PgHaCluster::from_tree('test/releases/1.6/restore/request');
 my $cluster = PgHaCluster->new(nodes => ['london']);
 my $data = $cluster->data('london');
 $cluster->start_first;
 my $hactl = PgHaCtl->new($cluster);
 
 # -- steps of a restore, in CBOR. A leader of any release prints the error and the hint of a reply.
-for my $case ([ 'format 2', "\xa1\x66format\x02" ], [ 'kind 258', $request =~ s/kind\x04/kind\x19\x01\x02/r ]) {
+for my $case ([ 'format 2', "\xa1\x66format\x02" ], [ 'kind 258', $request =~ s/kind\x07/kind\x19\x01\x02/r ]) {
     my ($unknown, $bytes) = @$case;
     my (undef, $output) = $hactl->run(qw(restore step), unpack('H*', $bytes), '-D', $data);
     my ($reply) = $output =~ /^pg_hactl-reply:(\w+)/m;
