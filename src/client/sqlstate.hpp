@@ -19,7 +19,6 @@ inline constexpr std::string_view invalid_authorization = "28000";
 inline constexpr std::string_view serialization_failure = "40001";
 inline constexpr std::string_view insufficient_privilege = "42501";
 inline constexpr std::string_view undefined_function = "42883";
-inline constexpr std::string_view undefined_table = "42P01";
 inline constexpr std::string_view too_many_connections = "53300";
 inline constexpr std::string_view lock_not_available = "55P03";
 inline constexpr std::string_view query_canceled = "57014";
