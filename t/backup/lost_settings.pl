@@ -76,7 +76,7 @@ subtest 'a copy on a small host' => sub {
     type('db4', 'pg_hactl config set shared_buffers=32MB');
     like(type('db4', 'pg_hactl create'), qr/backups and WAL archiving are off/,
         'the repeated command turns backups off');
-    unlike($hosts->run('db4', 'pg_hactl doctor')->{text}, qr/^MEND ++(?!failover)|^[2-9] to fix/m,
+    unlike($hosts->run('db4', 'pg_hactl doctor')->{text}, qr/^FAIL ++(?!failover)|^[2-9] to fix/m,
         'the copy only lacks more members');
     like(type('db4', 'pg_hactl restore --cluster --to latest --dry-run', 1), qr/backups are off\nHINT: .*refresh/,
         'a restore of the copy is refused with its cause');
@@ -91,7 +91,7 @@ subtest 'the copy is refreshed' => sub {
     type('db4', $_) for $hosts->printed('docs/restore.md', 'A copy for tests');
     like(type('db4', $_), qr/lacks the locale "xx_XX.UTF-8"/, 'a missing locale is named')
         for $restore, 'pg_hactl create';
-    like(type('db4', 'pg_hactl doctor', 1), qr/^MEND +locales .*abroad/m, 'also by doctor');
+    like(type('db4', 'pg_hactl doctor', 1), qr/^FAIL +locales .*abroad/m, 'also by doctor');
     is(sql('db4', 'SHOW pg_ha.backup_repository'), '', 'its backups are off again');
     $hosts->power_off('db4');
     sql('db1', 'DROP DATABASE abroad');

@@ -18,7 +18,7 @@ my $cluster = PgHaCluster->new(checksums => 0, limit => 600,
 my $ctl = PgHaCtl->new($cluster);
 $ENV{PGUSER} = 'postgres';
 $cluster->start_first;
-$ctl->says(1, qr{MEND +failover +not possible: .*needs three voters.*On another host: pg_hactl join 127\.0\.0\.1:\d+;},
+$ctl->says(1, qr{FAIL +failover +not possible: .*needs three voters.*On another host: pg_hactl join 127\.0\.0\.1:\d+;},
     'a single server', 'doctor', '-D', $cluster->data('london'));
 for my $name (qw(paris rome)) {
     $cluster->clone($name, 'london');
@@ -45,7 +45,7 @@ sub mended {
     $_->[1]->() for @broken;
     my ($what, $named) = (join(', ', map { $_->[0] } @broken), join '', map { "(?=.*$_->[2])" } @broken);
     my $output = $ctl->comes_to_say(1, qr{\A$named}s, $what, doctor($name));
-    my @told = grep { /^MEND/ } split /\n/, $output;
+    my @told = grep { /^FAIL/ } split /\n/, $output;
     note("$name\$ pg_hactl doctor\n", map { s/ +$//r . "\n" } @told);
     $cure->("@told");
     well('... and the cure works', $name);
@@ -77,13 +77,13 @@ sub settings {
 my $findings = mended('london', \&settings,
     [ 'restart_after_crash',
         sub { set('paris', 'restart_after_crash = off', 'max_connections = 120', 'shared_preload_libraries = pg_ha, auto_explain'); restart('paris') },
-        qr{^MEND +crash +paris: restart_after_crash is off}m ],
-    [ 'limits', sub { }, qr{^MEND +limits +london: max_connections is 100, but 120 on paris}m ],
-    [ 'libraries', sub { }, qr{^MEND +libraries +london: shared_preload_libraries lacks auto_explain \(as on paris\)}m ],
-    [ 'synchronous_commit', sub { set('london', 'synchronous_commit = off') }, qr{^MEND +settings +london: synchronous_commit is off}m ],
-    [ 'wal_log_hints', sub { set('rome', 'wal_log_hints = off', 'max_replication_slots = 3'); restart('rome') }, qr{^MEND +rewind +rome: wal_log_hints is off}m ],
-    [ 'slots', sub { }, qr{^MEND +slots +rome: all replication slots are in use}m ]);
-manual_shows('docs/troubleshooting.md', qr/MEND/, $findings);
+        qr{^FAIL +crash +paris: restart_after_crash is off}m ],
+    [ 'limits', sub { }, qr{^FAIL +limits +london: max_connections is 100, but 120 on paris}m ],
+    [ 'libraries', sub { }, qr{^FAIL +libraries +london: shared_preload_libraries lacks auto_explain \(as on paris\)}m ],
+    [ 'synchronous_commit', sub { set('london', 'synchronous_commit = off') }, qr{^FAIL +settings +london: synchronous_commit is off}m ],
+    [ 'wal_log_hints', sub { set('rome', 'wal_log_hints = off', 'max_replication_slots = 3'); restart('rome') }, qr{^FAIL +rewind +rome: wal_log_hints is off}m ],
+    [ 'slots', sub { }, qr{^FAIL +slots +rome: all replication slots are in use}m ]);
+manual_shows('docs/troubleshooting.md', qr/FAIL/, $findings);
 $cluster->wait_whole;
 
 # -- files of paris
@@ -95,16 +95,16 @@ sub commands {
 }
 my ($state, $secret) = ($cluster->state_directory('paris'), $cluster->secret('paris'));
 mended('paris', \&commands,
-    [ 'a secret that others can read', sub { chmod 0644, $secret }, qr{^MEND +secret .*must have mode 0600}m ],
-    [ 'an open state directory', sub { chmod 0755, $state }, qr{^MEND +state}m ]);
+    [ 'a secret that others can read', sub { chmod 0644, $secret }, qr{^FAIL +secret .*must have mode 0600}m ],
+    [ 'an open state directory', sub { chmod 0755, $state }, qr{^FAIL +state}m ]);
 mended('paris', sub { $cluster->must_run(qw(install -m 600), $cluster->secret('rome'), $secret); restart('paris') },
-    [ 'a secret that is gone', sub { unlink $secret }, qr{^MEND +secret .*Copy it from the same place of another member.*and restart this server}m ]);
+    [ 'a secret that is gone', sub { unlink $secret }, qr{^FAIL +secret .*Copy it from the same place of another member.*and restart this server}m ]);
 
 my $settings = $cluster->data('paris') . '/node.conf';
 my $right = PgHaCluster::read_file($settings);
 mended('rome', sub { PgHaCluster::write_file($settings, $right) },
     [ 'an error in a configuration file', sub { PgHaCluster::append($settings, "work_mam = '8MB'\n") },
-        qr{^MEND +settings +paris: PostgreSQL cannot reload its configuration files: \S+node\.conf, line \d+: unrecognized}m ]);
+        qr{^FAIL +settings +paris: PostgreSQL cannot reload its configuration files: \S+node\.conf, line \d+: unrecognized}m ]);
 
 # -- lines without effect, values that differ, and a check that fails
 my $main = $cluster->data('rome') . '/postgresql.conf';
@@ -112,12 +112,12 @@ my $before = PgHaCluster::read_file($main);
 PgHaCluster::write_file($cluster->data('rome') . '/seg.conf', "shared_preload_libraries = '\$libdir/seg'\n");
 mended('rome', sub { PgHaCluster::write_file($main, $before) },
     [ 'a library in an overridden line', sub { PgHaCluster::write_file($main, "include 'seg.conf'\nwork_mem = 1MB\n$before") },
-        qr{^MEND +libraries +rome: \S+seg\.conf:1 does not load seg, because \S+:\d+ overrides}m ],
+        qr{^FAIL +libraries +rome: \S+seg\.conf:1 does not load seg, because \S+:\d+ overrides}m ],
     [ 'another overridden line', sub { set('rome', "work_mem = '32MB'") }, qr{^ +work_mem in \S+postgresql\.conf:2, by \S+auto\.conf:\d+$}m ],
     [ 'a value with its unit', sub { }, qr{^ +work_mem is (?:32MB on rome, and 4MB on \w+|4MB on \w+, and 32MB on rome)$}m ]);
 sub rename_view { my ($from, $to) = @_; $cluster->sql($cluster->wait_whole, "ALTER VIEW $from RENAME TO $to"); }
 mended('rome', sub { rename_view('hidden', 'ha_slots') },
-    [ 'a check that fails, and the others', sub { rename_view('ha_slots', 'hidden') }, qr{^MEND +slots +rome: could not be checked: .*^ok +clocks }ms ]);
+    [ 'a check that fails, and the others', sub { rename_view('ha_slots', 'hidden') }, qr{^FAIL +slots +rome: could not be checked: .*^ok +clocks }ms ]);
 
 # -- a member that lets another one not in, a client that only the primary lets in, an archive that fails, a setting that waits
 my $primary = $cluster->wait_whole;
@@ -136,13 +136,13 @@ sub put_first {
 }
 mended($asks, sub { put_first('host replication postgres 127.0.0.1/32 trust'); set($primary, "archive_command = 'true'"); let_in($asks, $closed); restart($asks) },
     [ 'pg_hba.conf', sub { put_first('host replication all 127.0.0.1/32 reject') },
-        qr{^MEND +access +$closed: .*Add a line for this host.*above the one that rejects it}m ],
+        qr{^FAIL +access +$closed: .*Add a line for this host.*above the one that rejects it}m ],
     [ 'clients', sub { let_in($primary) },
-        qr{^MEND +clients +$asks: its pg_hba\.conf lacks these lines of $primary: host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256}m ],
+        qr{^FAIL +clients +$asks: its pg_hba\.conf lacks these lines of $primary: host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256}m ],
     [ 'a setting that waits for a restart', sub { set($asks, "shared_buffers = '17MB'") },
-        qr{^MEND +restart +$asks: a new value of shared_buffers waits for a restart\. Run: pg_hactl restart --rolling}m ],
+        qr{^FAIL +restart +$asks: a new value of shared_buffers waits for a restart\. Run: pg_hactl restart --rolling}m ],
     [ 'an archiver that fails', sub { set($primary, "archive_command = 'false'"); $cluster->sql($primary, 'SELECT pg_switch_wal()') },
-        qr{^MEND +archive +$primary: the archiver fails at}m ]);
+        qr{^FAIL +archive +$primary: the archiver fails at}m ]);
 
 sub add_job {
     my ($file, $line, @names) = @_;
@@ -153,15 +153,15 @@ sub add_job {
 for my $job ([ 'pg_hba.conf', 'local all job peer map=jobs' ], [ 'pg_ident.conf', 'jobs cron job' ]) {
     my $shown = $job->[1] =~ s/ /  /gr;
     mended($asks, sub { add_job(@$job, $asks, $closed) },
-        [ "a local job in $job->[0]", sub { add_job(@$job, $primary) }, qr{^MEND +clients +$asks: its $job->[0] lacks .*: $shown}m ]);
+        [ "a local job in $job->[0]", sub { add_job(@$job, $primary) }, qr{^FAIL +clients +$asks: its $job->[0] lacks .*: $shown}m ]);
 }
 
 # -- a server that is down, as it is told there and elsewhere
 mended('rome', sub { $_[0] =~ /Start it: (.* start)\b/ ? $cluster->must_run('sh', '-c', "$1 >/dev/null") : fail("no command in: $_[0]") },
-    [ 'a server that is down', sub { $cluster->stop('rome') }, qr{^MEND +server .*does not run\. Start it}m ]);
+    [ 'a server that is down', sub { $cluster->stop('rome') }, qr{^FAIL +server .*does not run\. Start it}m ]);
 $cluster->adopt('rome');
 mended('paris', sub { $cluster->start('rome') }, [ 'the same, as another sees it', sub { $cluster->stop('rome') },
-        qr{^MEND +ports +\w+: receives no heartbeats from rome\. Start}m ]);
+        qr{^FAIL +ports +\w+: receives no heartbeats from rome\. Start}m ]);
 
 # -- a member's host is reinstalled, and gets a cluster of its own
 $cluster->stop('rome');
@@ -171,5 +171,5 @@ $ctl->says(0, qr{primary rome}, 'a second cluster', 'create', '-D', $cluster->da
 $cluster->adopt('rome');
 $ctl->comes_to_say(1, qr{^  rome: its address answers, but it does not know this cluster}m, 'status names it',
     'status', '-d', 'host=127.0.0.1 port=' . $cluster->node('paris')->{port});
-$ctl->says(1, qr{^MEND +ports +rome: .*it does not know this cluster.*pg_hactl leave there}m, 'so does doctor', doctor('paris'));
+$ctl->says(1, qr{^FAIL +ports +rome: .*it does not know this cluster.*pg_hactl leave there}m, 'so does doctor', doctor('paris'));
 done_testing();

@@ -51,17 +51,17 @@ my $created = $ctl->says(0, qr/primary london/, 'create', 'create', options_for(
 $cluster->adopt('london');
 like($created, qr/^london +$address /m, 'the table of members has the address in brackets');
 
-unlike(doctor(), qr/^MEND +libraries/m, 'a line that the same file replaces is no finding');
+unlike(doctor(), qr/^FAIL +libraries/m, 'a line that the same file replaces is no finding');
 like(doctor(), qr/^ +shared_preload_libraries in (.+postgresql\.conf):\d+, by \1:\d+$/m, 'but a note');
 
 # -- the same library in a line that another file overrides
 my $main = PgHaCluster::read_file("$data/postgresql.conf");
 PgHaCluster::write_file("$data/postgresql.conf", $main =~ s/= 'auto_explain'/= 'seg, nowhere'/r);
-like(doctor(), qr/^MEND +libraries .* does not load seg, nowhere, .* install nowhere, which this host lacks/m,
+like(doctor(), qr/^FAIL +libraries .* does not load seg, nowhere, .* install nowhere, which this host lacks/m,
     'doctor says that the library is not installed');
 unlike(doctor(), qr/shared_preload_libraries ?=.*nowhere/, 'and prints no command that loads it');
 PgHaCluster::write_file("$data/postgresql.conf", $main =~ s/= 'auto_explain'/= 'seg'/r);
-like(doctor(), qr/^MEND +libraries .* config set shared_preload_libraries=auto_explain,pg_ha,seg;/m,
+like(doctor(), qr/^FAIL +libraries .* config set shared_preload_libraries=auto_explain,pg_ha,seg;/m,
     'control: it prints one for a library that is installed');
 PgHaCluster::write_file("$data/postgresql.conf", $main);
 

@@ -194,7 +194,7 @@ subtest 'a member that is down' => sub {
     $cluster->wait_log($third, qr/secret differs/, 'with the old secret, it is refused', $log);
     ok(!$cluster->streams($third, $primary), 'and does not stream');
     for my $name ($primary, $third) {
-        my $report = $ctl->comes_to_say(1, qr{^MEND +ports .*its port is open.*rotate --invitation}m,
+        my $report = $ctl->comes_to_say(1, qr{^FAIL +ports .*its port is open.*rotate --invitation}m,
             "doctor on $name names the secret", 'doctor', '-D', $cluster->data($name));
         unlike($report, qr{open port|Start the missing}, '... and blames neither a port nor a stopped server');
     }

@@ -48,7 +48,7 @@ sub outputs_agree {
     is_deeply([ $json->{health}, $row->{reasons}[0] // '' ], [ $reason ? 'degraded' : 'healthy', $reason ],
         "$what: status --json");
     like(($ctl->run(doctor_of('london')))[1],
-        $reason ? qr/^MEND +fitness +$name: .*\($reason\b.*\. \w.*\.$/m : qr/^ok +fitness /m, "$what: doctor");
+        $reason ? qr/^FAIL +fitness +$name: .*\($reason\b.*\. \w.*\.$/m : qr/^ok +fitness /m, "$what: doctor");
 
     is(passing_checks($name), $serves ? '/replica /read-only /health /liveness' : '/liveness', "$what: HTTP checks");
     ($row) = grep { $_->{name} eq $name } @{ PgHaHttp::document($cluster, 'london', '/pg_ha')->{members} };

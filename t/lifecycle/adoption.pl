@@ -100,8 +100,8 @@ $history->shell('db3', 'echo manual >start.conf; systemctl disable postgresql',
 ok($site->poll(60, sub { $site->sql('db1', 'TABLE ha_fitness') =~ /differs from db1 in ssl_cert_file, ssl_ca_file/ }),
     'the members report it');
 like(type('db1', 'pg_hactl switchover --to db3 --dry-run'), qr/WARNING: .*ssl_ca_file/, '... so does a dry run');
-like(type('db1', 'pg_hactl doctor', 1), qr/^MEND +clients +db3: its ssl_ca_file lacks/m, '... and doctor');
-like(type('db3', 'pg_hactl doctor', 1), qr/^MEND +unit .*start[.]conf; systemctl enable postgresql/m,
+like(type('db1', 'pg_hactl doctor', 1), qr/^FAIL +clients +db3: its ssl_ca_file lacks/m, '... and doctor');
+like(type('db3', 'pg_hactl doctor', 1), qr/^FAIL +unit .*start[.]conf; systemctl enable postgresql/m,
     'doctor knows both conditions for a start at boot');
 judged('clients_differ', 'control: the judge sees the clients fail', sub { $judge->check_clients });
 judged('doctor_objects', 'control: ... and the findings', sub { $judge->check_doctor });

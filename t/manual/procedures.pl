@@ -67,7 +67,7 @@ part('checks' => sub {
     follow('troubleshooting', 'Troubleshooting', sub {
         my (undef, $output) = $hosts->try_on('db2', $hosts->next_command->{text});
         like($output, qr/^ok +repository/m, 'doctor has tested the repository');
-        unlike($output, qr/^MEND(?!.*(?:fsync is off|is in memory))/m, "and objects only to this test's shortcuts");
+        unlike($output, qr/^FAIL(?!.*(?:fsync is off|is in memory))/m, "and objects only to this test's shortcuts");
     });
     follow('restore', 'Getting a table back', sub {
         my $time = $hosts->sql('db1', 'SELECT now()');

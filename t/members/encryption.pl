@@ -145,7 +145,7 @@ $clear->wait_standby_of('bern', 'oslo');
 set_up('wien', join_arguments());
 $ctl->says(0, qr/member of a cluster already/, 'create again', 'create', '-D', $clear->data('oslo'));
 $clear->poll('oslo', $streams, 'false false', 'neither join nor create converts a cluster');
-like(doctor(), qr/^MEND.*clear text.*pg_hactl rotate --tls/m, 'doctor names the command');
+like(doctor(), qr/^FAIL.*clear text.*pg_hactl rotate --tls/m, 'doctor names the command');
 
 my ($printed) = PgHaManual::commands_of('docs/security.md', 'Converting a cluster');
 my (undef, @convert) = (split(' ', $printed->{text}), '-D', $clear->data('bern'));

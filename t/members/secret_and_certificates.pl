@@ -178,7 +178,7 @@ chmod 0644, "$company/paris.key";
 $size = configure('paris', files($company, 'paris'));
 $cluster->wait_log('paris', qr/certificate was not reloaded: key file "\S+" can be read by others.*HINT:  chown/s, 'a key that others can read is refused', $size);
 is(shown(), $first, 'and the old certificate goes on');
-$ctl->says(1, qr{MEND +certificate .*can be read by others.*chown}s, 'pg_hactl doctor says so, too', 'doctor', '-D', $cluster->data('paris'));
+$ctl->says(1, qr{FAIL +certificate .*can be read by others.*chown}s, 'pg_hactl doctor says so, too', 'doctor', '-D', $cluster->data('paris'));
 $size = $cluster->log_size('paris');
 chmod 0600, "$company/paris.key";
 $cluster->wait_log('paris', qr/authenticates with a certificate/, 'a renewed one is taken without a reload', $size);

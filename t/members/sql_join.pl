@@ -120,7 +120,7 @@ sub during_copy {
 during_copy(sub {
     my (undef, $findings) =
         PgHaCluster::run_command(60, "$cluster->{bindir}/pg_hactl", qw(doctor -D), $cluster->data('paris'));
-    like($findings, qr/^MEND +commands +ha_join\(\) .*^1 to fix/ms, 'doctor reports only the join');
+    like($findings, qr/^FAIL +commands +ha_join\(\) .*^1 to fix/ms, 'doctor reports only the join');
     PgHaCluster::append($cluster->data('paris') . '/postgresql.auto.conf', "temp_buffers = '9MB'\n");
 });
 $cluster->wait_log('paris', qr/given_up: a configuration file has changed/, 'an edit during the copy is not lost');

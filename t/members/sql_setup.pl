@@ -71,7 +71,7 @@ is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "system
 
 my $doctor = $hosts->run('db2', 'pg_hactl doctor')->{text};
 like($doctor, qr/^ok +rewind .*^\d+ to fix$/ms, 'doctor runs its checks');
-my @findings = grep {/^MEND/} split /\n/, $doctor;
+my @findings = grep {/^FAIL/} split /\n/, $doctor;
 is(join("\n", grep { !/systemd/ } @findings), '', 'doctor asks only for what needs root');
 
 # The primary's last WAL stays on its host.

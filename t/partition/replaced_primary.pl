@@ -124,7 +124,7 @@ for my $user (sort keys %watching) {
 my $ctl = PgHaCtl->new($cluster);
 my $conninfo = sprintf 'host=%s port=%d user=postgres', @{ $address{direct} };
 like(($ctl->run('status', '-d', $conninfo))[1], qr/no majority/, 'pg_hactl status names the cause');
-like(($ctl->run('doctor', '-D', $cluster->data('london')))[1], qr/^MEND +ports +london: receives no heartbeats/m,
+like(($ctl->run('doctor', '-D', $cluster->data('london')))[1], qr/^FAIL +ports +london: receives no heartbeats/m,
     'so does pg_hactl doctor');
 
 # -- the router has kept the session that can move

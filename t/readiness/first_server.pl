@@ -80,9 +80,9 @@ $ctl->comes_to_say(0, qr/^healthy/, 'healthy again', 'status');
 
 PgHaCluster::append("$etc/db3/pg_hba.conf", "host all reports 192.0.2.0/24 scram-sha-256\n");
 $ctl->says(0, qr/paused/, 'pause', 'pause');
-my $report = $ctl->says(1, qr/^MEND +clients +db3: .*the primary db\d lacks: .*reports/m,
+my $report = $ctl->says(1, qr/^FAIL +clients +db3: .*the primary db\d lacks: .*reports/m,
     'doctor finds a line that only a standby has', 'doctor');
-like($report, qr/^MEND +failover .*run: pg_hactl resume[.]$/m, 'and advises to end the maintenance');
+like($report, qr/^FAIL +failover .*run: pg_hactl resume[.]$/m, 'and advises to end the maintenance');
 
 $cluster->must_run('pg_ctlcluster', $major, $_, qw(stop -m immediate)) for qw(db1 db2 db3);
 done_testing();

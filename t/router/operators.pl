@@ -109,12 +109,12 @@ my $key = $cluster->dir . '/router.key';
 configure('rome', 'pg_ha.routers', 'off');
 configure('paris', 'pg_ha.router_key_file', $key);
 $checkup = doctor('paris');
-like($checkup, qr{^MEND +routers +rome: it does not accept routers}m, 'doctor finds a member that refuses routers');
-like($checkup, qr{^MEND +routers +london: pg_ha.router_key_file is set on paris but not}m, '... keys of two kinds');
-like($checkup, qr{^MEND +routers +paris: .*\Q$key\E}m, '... and a missing key file');
+like($checkup, qr{^FAIL +routers +rome: it does not accept routers}m, 'doctor finds a member that refuses routers');
+like($checkup, qr{^FAIL +routers +london: pg_ha.router_key_file is set on paris but not}m, '... keys of two kinds');
+like($checkup, qr{^FAIL +routers +paris: .*\Q$key\E}m, '... and a missing key file');
 PgHaCluster::write_file($key, 'ab' x 32 . "\n");
 chmod 0600, $key;
-unlike(doctor('paris'), qr{^MEND +routers +paris}m, 'it accepts a valid one');
+unlike(doctor('paris'), qr{^FAIL +routers +paris}m, 'it accepts a valid one');
 configure('rome', 'pg_ha.routers', '', 'on');
 configure('paris', 'pg_ha.router_key_file', '');
 

@@ -116,7 +116,7 @@ END
 says(0, qr/\A/, 'rome has a private key that belongs to root',
     "install -g postgres -m 640 /dev/null /etc/postgresql/$old/rome/server.key");
 
-says(0, qr/^MEND +restart/m, 'doctor reports a setting that needs a restart',
+says(0, qr/^FAIL +restart/m, 'doctor reports a setting that needs a restart',
     "export PGCLUSTER=$old/london; pg_hactl config set max_files_per_process=900; pg_hactl doctor || true");
 says(0, qr/^ok +restart/m, 'but not after its reset, although PostgreSQL keeps its flag',
     "export PGCLUSTER=$old/london; pg_hactl config reset max_files_per_process; pg_hactl doctor || true");

@@ -406,7 +406,7 @@ std::string Report::for_people() const {
         bool good = true;
         for (const Finding &finding : findings_)
             if (finding.about == about) {
-                rows.push_back({"MEND", about, (finding.where.empty() ? "" : finding.where + ": ") + finding.text + ". " + finding.cure});
+                rows.push_back({"FAIL", about, (finding.where.empty() ? "" : finding.where + ": ") + finding.text + ". " + finding.cure});
                 good = false;
             }
         std::string omitted;
