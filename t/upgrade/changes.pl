@@ -111,6 +111,7 @@ CREATE FUNCTION pg_catalog.twice(int) RETURNS int RETURN 2 * $1;
 ALTER TEXT SEARCH CONFIGURATION english ALTER MAPPING FOR asciiword WITH simple;
 END
 refuses(qr/function twice\(integer\) in .* a row is lost.*configuration english .*mapdict/s, 'what pg_dump leaves out');
+my @accepting = $cluster->accepting_changes('london');
 
 # ---- the backup for a rollback ----
 
@@ -119,7 +120,6 @@ $cluster->write_rows('london', 1);
 my $segment = $cluster->sql('london', 'SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
 $cluster->archive_all('london') for 1, 2;
 unlink glob $cluster->repository . "/archive/*/*/*/$segment-*" or die "unlink $segment: $!\n";
-my @accepting = '--accept-schema-changes';
 refuses(qr/rollback could not restore.*$segment is missing/, 'a gap in the archive', @accepting);
 $cluster->backup_now('london');
 $cluster->sql('london', q{SELECT ha_config_set('pg_ha.backup_retention', '0')});

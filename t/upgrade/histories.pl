@@ -80,7 +80,8 @@ sub judge {
 
 # PostgreSQL cannot restore every history. A single refusal has to name all of those.
 my $before = observe(@databases);
-my ($status, $out) = $cluster->hactl('london', $cluster->upgrade_arguments(qw(--json --accept-schema-changes)));
+my ($status, $out) =
+    $cluster->hactl('london', $cluster->upgrade_arguments('--json', $cluster->accepting_changes('london')));
 my $result = decode_json($out);
 if ($status != 0) {
     note($result->{error});
@@ -91,7 +92,8 @@ if ($status != 0) {
         $cluster->psql('london', $database, "DROP SCHEMA $schema CASCADE");
         delete @$before{ grep { /^$subject[|]/ } keys %$before };
     }
-    $result = $cluster->must_upgrade('london', 'the upgrade works without the others', '--accept-schema-changes');
+    $result = $cluster->must_upgrade('london', 'the upgrade works without the others',
+        $cluster->accepting_changes('london'));
 }
 $cluster->runs('new');
 my @lines = grep { /^Changed/ } @{ $result->{tasks} };

@@ -78,14 +78,16 @@ $cluster->poll('paris', q{SELECT count(*) FROM pg_extension WHERE extname = 'amc
 $cluster->upgrade_says('london', 1, qr/no difference has the ID "typo".*original:\n  \w+  language sql[^\n]*\nHINT/s,
     'an ID accepts only its own difference', map {"--accept-schema-change=$_"} $id{'function twice'}, 'typo');
 
+my @accepting = map {"--accept-schema-change=$_"} values %id;
+
 # This table comes after the checks, and pg_restore prints its long definition after the error.
 my $wide = 'CREATE TABLE wide (id int DEFAULT twice(1)' . join('', map {", c$_ int"} 1 .. 100) . ')';
 $cluster->replacing_step('paris', 'flush', "$cluster->{bindir}/psql -Xqc '$wide'; \"\$@\"", sub {
     $cluster->upgrade_says('london', 1, qr/pg_upgrade has failed.*ERROR: +function twice\S+ does not exist/s,
-        "a failure of pg_upgrade has PostgreSQL's cause", '--accept-schema-changes');
+        "a failure of pg_upgrade has PostgreSQL's cause", @accepting);
 });
 $cluster->sql($cluster->runs('old'), 'DROP TABLE wide');
-my $result = $cluster->must_upgrade('london', 'both IDs suffice', map {"--accept-schema-change=$_"} values %id);
+my $result = $cluster->must_upgrade('london', 'both IDs suffice', @accepting);
 $cluster->runs('new');
 
 my $analyzed = 'SELECT last_analyze IS NOT NULL FROM pg_stat_user_tables WHERE relname = ';

@@ -128,7 +128,7 @@ END
         cmp_ok(-s $before, '>', 10_000_000, "$variant: the dump has the regression database");
 
         my $result = $cluster->must_upgrade('london', "$variant: the upgrade works",
-            qw(--accept-slot-loss --accept-schema-changes));
+            '--accept-slot-loss', $cluster->accepting_changes('london'));
         is_deeply([ grep { /^Changed/ && !/$not_dumped/ } @{ $result->{tasks} } ], [],
             'the rehearsal has found only what pg_dump leaves out');
         $cluster->runs('new');

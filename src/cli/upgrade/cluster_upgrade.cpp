@@ -230,7 +230,7 @@ void ClusterUpgrade::accept_schema_changes(const std::vector<std::string> &chang
     for (const std::string &change : changes) {
         const std::string id = difference_id(change);
         std::erase(unused, id);
-        if (options_.accepts_schema_changes || std::ranges::count(options_.accepted_changes, id) > 0) {
+        if (std::ranges::count(options_.accepted_changes, id) > 0) {
             warn("the upgrade changes " + change);
             journal_.schema_changes.push_back(change);
         } else {
@@ -242,7 +242,7 @@ void ClusterUpgrade::accept_schema_changes(const std::vector<std::string> &chang
     if (!refused.empty())
         obstacles_.add("the trial restore differs from the original:" + refused,
                        "Change or drop these objects. Or repair them after the upgrade: --accept-schema-change ID "
-                       "accepts the line with that ID, and --accept-schema-changes accepts all.");
+                       "accepts the line with that ID.");
 }
 
 void ClusterUpgrade::record_losses(const UpgradeReply &reply) {

@@ -98,8 +98,6 @@ Action upgrade_command(CommandLine &line) {
     line.flag("copy", options.copies, "copy the tables instead of linking them, so that a rollback needs no backup");
     line.flag("accept-slot-loss", options.accepts_slot_loss,
               "give up slots, origins and subscriptions that cannot be kept");
-    line.flag("accept-schema-changes", options.accepts_schema_changes,
-              "accept all differences that the trial restore finds");
     line.option("accept-schema-change", "ID", options.accepted_changes,
                 "accept the difference with this ID in the dry run; can be repeated");
     line.flag("rollback", rolls_back, "return to the old version");

@@ -19,7 +19,6 @@ struct UpgradeOptions {
     std::string new_bindir;
     bool copies = false;
     bool accepts_slot_loss = false;
-    bool accepts_schema_changes = false;
     std::vector<std::string> accepted_changes; // the IDs of single differences
     bool accepts_data_loss = false;
 

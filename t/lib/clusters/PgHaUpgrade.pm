@@ -198,6 +198,13 @@ sub upgrade_arguments {
     return (qw(upgrade --yes --to), $major{new}, '--new-bindir', $bindir{new}, $self->member_command, @more);
 }
 
+# The options that accept each difference of the schema that a dry run lists.
+sub accepting_changes {
+    my ($self, $name) = @_;
+    my (undef, undef, $error) = $self->hactl($name, $self->upgrade_arguments('--dry-run'));
+    return map {"--accept-schema-change=$_"} $error =~ /^  ([0-9a-f]{8})  /mg;
+}
+
 # The arguments: member, exit status, pattern, test name, and further options.
 sub upgrade_says {
     my ($self, @rest) = @_;
