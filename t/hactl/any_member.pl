@@ -153,6 +153,8 @@ like(PgHaCluster::read_file($cluster->data('london') . '.log'), qr{running the r
     like($findings, qr{^ok +access}m, 'doctor logs in to the members despite PGPASSWORD');
 }
 says('postgres on paris', 0, qr{retention_time}, qw(set retention_time=2h));
+like(ask('london', 'SELECT changes, changed_by FROM ha_config_history ORDER BY version DESC LIMIT 1'),
+    qr{retention_time.*2h.*[|]postgres on paris$}, '... and the history records it');
 says('postgres on paris', 1, qr{called "berlin".*^HINT:  SELECT name FROM ha_members}ms, qw(fence berlin));
 my $reason = q{it's "{a,b}" \\ NULL};
 says('root on paris', 0, qr{rome}, qw(fence rome --reason), $reason);
@@ -173,6 +175,8 @@ says('postgres on paris', 1, qr{permission denied for function ha_pause}, 'pause
 ask('london', 'GRANT ha_operator TO alice');
 wait_for($_, q{SELECT pg_has_role('alice', 'ha_operator', 'USAGE')}, "$_ has the grant") for qw(paris rome);
 $ctl->says(0, qr{^elections go on$}, 'a member of ha_operator', 'resume', @alice);
+$ctl->says(0, qr{^retention_time = 3h.*missing from the history}s, '... can set, but not record',
+    qw(set retention_time=3h), @alice);
 $ctl->says(0, qr{would become the primary}, '... can try a switchover', qw(switchover --dry-run), @alice);
 
 like($session->answer(90), qr{no member has authorized}, 'another request has timed out');

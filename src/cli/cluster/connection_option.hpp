@@ -15,6 +15,9 @@ inline constexpr const char *any_members_help =
 inline constexpr const char *privileges_help =
     "Run it on any member as root or as the server's user, or with -d as a member of ha_operator.";
 
+inline constexpr const char *order_exit_status =
+    "0 success, 1 refused or failed, 2 no primary, 3 no server reachable,\n4 invalid command line.";
+
 // False if the string or PGHOST names a host for TCP.
 inline bool names_this_host(const Conninfo &conninfo) {
     const char *variable = std::getenv("PGHOST");

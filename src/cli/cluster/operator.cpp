@@ -258,20 +258,6 @@ int remove(Cluster &cluster, Connection &primary, const std::string &name) {
     return status;
 }
 
-int show_settings(Connection &primary) {
-    const Answer answer = primary.session.ask("SELECT name, coalesce(value, own) AS value FROM " + primary.schema + "ha_settings");
-    for (std::size_t row = 0; row < answer.rows(); row++)
-        std::cout << answer.text(row, "name") << " = " << answer.text(row, "value") << "\n";
-    return exit_done;
-}
-
-int set(Cluster &cluster, Connection &primary, const std::string &assignment) {
-    if (assignment.empty())
-        return show_settings(primary);
-    const std::size_t sign = assignment.find('=');
-    return call(cluster, primary, "set", {assignment.substr(0, sign), assignment.substr(sign + 1)});
-}
-
 // A standby that passes a switchover request on, where the primary accepts no login.  Its `name` is the primary's.
 std::optional<Connection> standby_that_relays(Cluster &cluster) {
     std::optional<Connection> found;
@@ -367,7 +353,6 @@ int run_order(const OrderOptions &options) {
     case Order::remove: return remove(cluster, primary, options.name);
     case Order::fence: return take_out(cluster, primary, "fence", {options.name, options.reason});
     case Order::unfence: return call(cluster, primary, "unfence", {options.name});
-    case Order::set: return set(cluster, primary, options.name);
     }
     return exit_failed;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// pg_hactl switchover, pause, resume, fence, unfence, remove and set: the SQL functions of the same names, called where they have to be
+// pg_hactl switchover, pause, resume, fence, unfence and remove: the SQL functions of the same names, called where they have to be
 // called.  Any member may be named; the primary is found through it.
 //
 // Must never say that something was done which the cluster did not say, and never ask for anything twice: whether a
@@ -20,12 +20,11 @@ enum class Order { switchover,
                    resume,
                    remove,
                    fence,
-                   unfence,
-                   set };
+                   unfence };
 struct OrderOptions {
     Order order = Order::switchover;
     Conninfo conninfo;
-    std::string name;     // of the member, or of whom to hand over to; empty: the best.  Of set: NAME=VALUE; empty: show all
+    std::string name;     // of the member, or of whom to hand over to; empty: the best.
     std::string reason{}; // of a fence
     bool dry_run = false; // of a switchover
     bool json = false;    // of its dry run

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The subcommands that call one SQL function on the primary: switchover, pause, resume, fence, unfence, remove and set.
-#include "cli/host/assignment.hpp"
+// The subcommands that call one SQL function on the primary: switchover, pause, resume, fence, unfence and remove.
 #include "connection_option.hpp"
 #include "operator.hpp"
 
@@ -16,8 +15,7 @@ std::string parse_order(CommandLine &line, const std::string &description, const
     line.parse({
         .description = description + "\n" + privileges_help,
         .usage = {"[-d CONNINFO]" + usage},
-        .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
-                       "4 invalid command line.",
+        .exit_status = order_exit_status,
     });
     return conninfo;
 }
@@ -99,24 +97,6 @@ Action remove_command(CommandLine &line) {
         "pg_hactl remove removes a permanently lost member from the cluster. It refuses a member\n"
         "that is still reachable, so stop that member first.";
     return prepare_for_member(line, order, description, " NAME");
-}
-
-Action set_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::set;
-    line.operand("name", order.name);
-    const std::string description =
-        "pg_hactl set changes a protocol setting of pg_ha, such as lease_duration=3s. Without\n"
-        "an argument it shows all of these settings.";
-    const std::string conninfo = parse_order(line, description, " [NAME=VALUE]");
-    if (!order.name.empty() && order.name.find('=') == std::string::npos)
-        line.misuse("write NAME=VALUE, such as lease_duration=3s");
-    if (!order.name.empty()) {
-        const Assignment setting = parse_assignment(order.name);
-        order.name = setting.name.substr(setting.name.starts_with("pg_ha.") ? setting.name.find('.') + 1 : 0) + "=" +
-                     setting.value;
-    }
-    return with_members(run_order, order, conninfo);
 }
 
 } // namespace pg_ha::cli

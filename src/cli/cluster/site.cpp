@@ -219,8 +219,7 @@ Action site_command(CommandLine &line) {
                        std::string(privileges_help),
         .usage = {"switchover [-d CONNINFO] --to NAME,...",
                   "failover [-d CONNINFO] --to NAME,... [--accept-data-loss]"},
-        .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
-                       "4 invalid command line.",
+        .exit_status = order_exit_status,
     });
     if (what != "switchover" && what != "failover")
         line.misuse(what.empty() ? "\"switchover\" or \"failover\" is missing" : "\"" + what + "\" is neither \"switchover\" nor \"failover\"");

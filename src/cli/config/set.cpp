@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// pg_hactl config set, reset and undo. Each command is one change, which is stored whole or not at all.
+// pg_hactl set, and config set, reset and undo. Each command is one change, which is stored whole or not at all.
 #include "change.hpp"
 #include "cli/cluster/connection_option.hpp"
 #include "cli/host/assignment.hpp"
@@ -64,6 +64,20 @@ int set_protocol_setting(Cluster &cluster, const SetOptions &options, const std:
                   << "\n";
     }
     std::cout << result << std::endl;
+    return exit_done;
+}
+
+int run_set(const SetOptions &options) {
+    Cluster cluster(options.conninfo);
+    if (!options.settings.empty()) {
+        const std::string &name = options.settings.front().name;
+        return set_protocol_setting(cluster, options, name.substr(name.starts_with("pg_ha.") ? name.find('.') + 1 : 0));
+    }
+    Connection primary = cluster.primary();
+    const Answer answer =
+        primary.session.ask("SELECT name, coalesce(value, own) AS value FROM " + primary.schema + "ha_settings");
+    for (std::size_t row = 0; row < answer.rows(); row++)
+        std::cout << answer.text(row, "name") << " = " << answer.text(row, "value") << "\n";
     return exit_done;
 }
 
@@ -144,6 +158,26 @@ Action checked_change(const CommandLine &line, SetOptions options, const std::st
 }
 
 } // namespace
+
+Action set_command(CommandLine &line) {
+    SetOptions options;
+    std::string conninfo;
+    std::string assignment;
+    line.operand("name", assignment);
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.parse({
+        .description = "pg_hactl set changes a protocol setting of pg_ha, such as lease_duration=3s. Without\n"
+                       "an argument it shows all of these settings.\n" +
+                       std::string(privileges_help),
+        .usage = {"[-d CONNINFO] [NAME=VALUE]"},
+        .exit_status = order_exit_status,
+    });
+    if (!assignment.empty() && assignment.find('=') == std::string::npos)
+        line.misuse("write NAME=VALUE, such as lease_duration=3s");
+    if (!assignment.empty())
+        options.settings = {parse_assignment(assignment)};
+    return with_members(run_set, options, conninfo);
+}
 
 Action config_set_command(CommandLine &line) {
     SetOptions options;
