@@ -198,66 +198,6 @@ std::string check_switchover(Cluster &cluster, Connection &primary, const std::s
     return found.text(0, "successor");
 }
 
-// A lock holder is a reason for refusal only at the end, so that the forecast lists all of them.
-int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions &options) {
-    Session &session = primary.session;
-    const std::string &schema = primary.schema, &name = primary.name;
-    set_end_lock_holders(session, true);
-    const std::string successor = check_switchover(cluster, primary, options.name, "\"pg_hactl status\" shows the state of each member.");
-    const Answer member = session.ask("SELECT * FROM " + schema + "ha_members WHERE name = $1", {successor});
-    const std::uint64_t lag = number(member.text(0, "lag_bytes"));
-    const bool paused = session.value("SELECT paused FROM " + schema + "ha_cluster") == "t";
-    Forecast forecast;
-    forecast.json = {{"primary", name}, {"successor", successor}, {"lag_bytes", lag}, {"paused", paused}};
-    forecast.text << successor << " would become the primary instead of " << name << "; nothing has been changed\n"
-                  << "  WAL that " << successor << " lacks: " << format_bytes(lag)
-                  << "; commits would wait until it has replayed all WAL, and if that took 3 s, " << name << " would remain the primary\n";
-    forecast.json["warnings"] = warn_of_readiness(primary, successor);
-    tell_sessions(primary, forecast);
-    tell_prepared(session, successor, forecast);
-    tell_unlogged(cluster, forecast);
-    tell_backups(name, session, forecast);
-    tell_slots(cluster, session, address_of(member, 0), forecast);
-    try {
-        Connection there = cluster.connect(address_of(member, 0));
-        tell_backups(successor, there.session, forecast);
-    } catch (const Failure &) { // it need not let this role in
-    }
-    if (paused)
-        forecast.text << "  elections are paused and will stay paused; this does not prevent a switchover\n";
-    const Answer last = session.ask("SELECT extract(epoch FROM length)::numeric(9, 2) AS s FROM " + schema +
-                                    "ha_failovers WHERE length IS NOT NULL ORDER BY at DESC LIMIT 1");
-    if (last.rows() == 1)
-        forecast.text << "  the last change of the primary took " << last.text(0, "s") << " s\n";
-    std::cout << (options.json ? json_line(forecast.json) : forecast.text.str()) << std::flush;
-    if (!options.switchover.ends_lock_holders) {
-        set_end_lock_holders(session, false);
-        check_switchover(cluster, primary, options.name, "The switchover would first wait for that transaction. To end its session instead, add --end-lock-holders.");
-    }
-    return exit_done;
-}
-
-int call(Cluster &cluster, Connection &primary, const char *operation, const Parameters &arguments = {}) {
-    std::cout << cluster.call(primary, operation, arguments).text(0, "result") << "\n";
-    return exit_done;
-}
-
-// With one member less a failover may not be possible any more.
-int take_out(Cluster &cluster, Connection &primary, const char *operation, const Parameters &arguments) {
-    call(cluster, primary, operation, arguments);
-    const auto after = primary.session.try_ask("SELECT failover_possible, failover_reason FROM " + primary.schema + "ha_cluster");
-    if (after && !after->is_true(0, "failover_possible"))
-        std::cerr << "WARNING:  a failover is not possible: " << after->text(0, "failover_reason") << "\n";
-    return exit_done;
-}
-
-// It is one member's secret as much as another's.
-int remove(Cluster &cluster, Connection &primary, const std::string &name) {
-    const int status = take_out(cluster, primary, "remove_member", {name});
-    std::cout << "If its disk has left your control, run \"pg_hactl rotate\". Otherwise its secret and password still give access to the cluster.\n";
-    return status;
-}
-
 // A standby that passes a switchover request on, where the primary accepts no login.  Its `name` is the primary's.
 std::optional<Connection> standby_that_relays(Cluster &cluster) {
     std::optional<Connection> found;
@@ -339,22 +279,43 @@ void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOption
         throw Failure(after->name + " was elected instead of " + to, "SELECT * FROM ha_events there shows why.");
 }
 
-int run_order(const OrderOptions &options) {
-    Cluster cluster(options.conninfo);
-    if (options.order == Order::switchover && !options.dry_run) {
-        switch_over(cluster, options.name, options.switchover);
-        return exit_done;
-    }
+// A lock holder is a reason for refusal only at the end, so that the forecast lists all of them.
+void foresee_switchover(Cluster &cluster, const std::string &to, const SwitchoverOptions &options, bool json) {
     Connection primary = cluster.primary();
-    switch (options.order) {
-    case Order::switchover: return foresee_switchover(cluster, primary, options);
-    case Order::pause: return call(cluster, primary, "pause");
-    case Order::resume: return call(cluster, primary, "resume");
-    case Order::remove: return remove(cluster, primary, options.name);
-    case Order::fence: return take_out(cluster, primary, "fence", {options.name, options.reason});
-    case Order::unfence: return call(cluster, primary, "unfence", {options.name});
+    Session &session = primary.session;
+    const std::string &schema = primary.schema, &name = primary.name;
+    set_end_lock_holders(session, true);
+    const std::string successor = check_switchover(cluster, primary, to, "\"pg_hactl status\" shows the state of each member.");
+    const Answer member = session.ask("SELECT * FROM " + schema + "ha_members WHERE name = $1", {successor});
+    const std::uint64_t lag = number(member.text(0, "lag_bytes"));
+    const bool paused = session.value("SELECT paused FROM " + schema + "ha_cluster") == "t";
+    Forecast forecast;
+    forecast.json = {{"primary", name}, {"successor", successor}, {"lag_bytes", lag}, {"paused", paused}};
+    forecast.text << successor << " would become the primary instead of " << name << "; nothing has been changed\n"
+                  << "  WAL that " << successor << " lacks: " << format_bytes(lag)
+                  << "; commits would wait until it has replayed all WAL, and if that took 3 s, " << name << " would remain the primary\n";
+    forecast.json["warnings"] = warn_of_readiness(primary, successor);
+    tell_sessions(primary, forecast);
+    tell_prepared(session, successor, forecast);
+    tell_unlogged(cluster, forecast);
+    tell_backups(name, session, forecast);
+    tell_slots(cluster, session, address_of(member, 0), forecast);
+    try {
+        Connection there = cluster.connect(address_of(member, 0));
+        tell_backups(successor, there.session, forecast);
+    } catch (const Failure &) { // it need not let this role in
     }
-    return exit_failed;
+    if (paused)
+        forecast.text << "  elections are paused and will stay paused; this does not prevent a switchover\n";
+    const Answer last = session.ask("SELECT extract(epoch FROM length)::numeric(9, 2) AS s FROM " + schema +
+                                    "ha_failovers WHERE length IS NOT NULL ORDER BY at DESC LIMIT 1");
+    if (last.rows() == 1)
+        forecast.text << "  the last change of the primary took " << last.text(0, "s") << " s\n";
+    std::cout << (json ? json_line(forecast.json) : forecast.text.str()) << std::flush;
+    if (!options.ends_lock_holders) {
+        set_end_lock_holders(session, false);
+        check_switchover(cluster, primary, to, "The switchover would first wait for that transaction. To end its session instead, add --end-lock-holders.");
+    }
 }
 
 } // namespace pg_ha::cli

@@ -4,9 +4,60 @@
 #include "connection_option.hpp"
 #include "operator.hpp"
 
+#include <iostream>
+
 namespace pg_ha::cli {
 
 namespace {
+
+struct Order {
+    const char *operation = "";
+    Parameters arguments{};
+    Conninfo conninfo{};
+};
+
+int run_order(const Order &order) {
+    Cluster cluster(order.conninfo);
+    Connection primary = cluster.primary();
+    std::cout << cluster.call(primary, order.operation, order.arguments).text(0, "result") << "\n";
+    return exit_done;
+}
+
+// With one member less, a failover may no longer be possible.
+int take_out(const Order &order) {
+    Cluster cluster(order.conninfo);
+    Connection primary = cluster.primary();
+    std::cout << cluster.call(primary, order.operation, order.arguments).text(0, "result") << "\n";
+    const auto after =
+        primary.session.try_ask("SELECT failover_possible, failover_reason FROM " + primary.schema + "ha_cluster");
+    if (after && !after->is_true(0, "failover_possible"))
+        std::cerr << "WARNING:  a failover is not possible: " << after->text(0, "failover_reason") << "\n";
+    return exit_done;
+}
+
+// All members have the same secret.
+int remove_member(const Order &order) {
+    take_out(order);
+    std::cout << "If its disk has left your control, run \"pg_hactl rotate\". Otherwise its secret and password still "
+                 "give access to the cluster.\n";
+    return exit_done;
+}
+
+struct SwitchoverCommand : SwitchoverOptions {
+    Conninfo conninfo;
+    std::string to; // empty: the best standby
+    bool dry_run = false;
+    bool json = false;
+};
+
+int run_switchover(const SwitchoverCommand &command) {
+    Cluster cluster(command.conninfo);
+    if (command.dry_run)
+        foresee_switchover(cluster, command.to, command, command.json);
+    else
+        switch_over(cluster, command.to, command);
+    return exit_done;
+}
 
 // Adds -d to the options, parses the command line and returns the value of -d.
 std::string parse_order(CommandLine &line, const std::string &description, const std::string &usage) {
@@ -20,24 +71,23 @@ std::string parse_order(CommandLine &line, const std::string &description, const
     return conninfo;
 }
 
-// For a subcommand whose operand is the name of a member.
-Action prepare_for_member(CommandLine &line, OrderOptions &order, const std::string &description, const char *usage) {
-    line.operand("name", order.name);
-    const std::string conninfo = parse_order(line, description, usage);
-    if (order.name.empty())
+// The same for a subcommand whose operand is the name of a member.
+std::string parse_member(CommandLine &line, std::string &name, const std::string &description, const char *usage) {
+    line.operand("name", name);
+    std::string conninfo = parse_order(line, description, usage);
+    if (name.empty())
         line.misuse("no member was named");
-    return with_members(run_order, order, conninfo);
+    return conninfo;
 }
 
 } // namespace
 
 Action switchover_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::switchover;
+    SwitchoverCommand order;
     std::string operand;
     line.operand("member", operand);
-    line.option("to", "NAME", order.name, "switch over to this member");
-    order.switchover.declare(line);
+    line.option("to", "NAME", order.to, "switch over to this member");
+    order.declare(line);
     line.flag("dry-run", order.dry_run, "only show the target, any reason for refusal and the effect on clients");
     line.flag("json", order.json, "with --dry-run: print one JSON object");
     const std::string description =
@@ -48,55 +98,51 @@ Action switchover_command(CommandLine &line) {
     const std::string conninfo = parse_order(line, description, " [[--to] NAME] [--dry-run [--json]] [OPTION]...");
     if (line.given("to") && line.given("member"))
         line.misuse("name only one member");
-    order.name += operand;
-    if ((line.given("to") || line.given("member")) && order.name.empty())
+    order.to += operand;
+    if ((line.given("to") || line.given("member")) && order.to.empty())
         line.misuse("the name of the member is empty");
     if (order.json && !order.dry_run)
         line.misuse("--json needs --dry-run");
-    return with_members(run_order, order, conninfo);
+    return with_members(run_switchover, order, conninfo);
 }
 
 Action pause_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::pause;
     const std::string description =
         "pg_hactl pause disables automatic failover until you run \"pg_hactl resume\". The primary\n"
         "keeps running.";
-    return with_members(run_order, order, parse_order(line, description, ""));
+    return with_members(run_order, Order{"pause"}, parse_order(line, description, ""));
 }
 
 Action resume_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::resume;
     const std::string description = "pg_hactl resume enables automatic failover again after \"pg_hactl pause\".";
-    return with_members(run_order, order, parse_order(line, description, ""));
+    return with_members(run_order, Order{"resume"}, parse_order(line, description, ""));
 }
 
 Action fence_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::fence;
-    line.option("reason", "TEXT", order.reason, "a note that the status shows with the fenced member");
+    std::string name, reason;
+    line.option("reason", "TEXT", reason, "a note that the status shows with the fenced member");
     const std::string description =
         "pg_hactl fence takes a standby out of service until you run \"pg_hactl unfence\", even if it\n"
         "restarts. A fenced standby serves only superusers and members of pg_monitor, is not a\n"
         "synchronous standby and is never promoted. It keeps its data and its vote.";
-    return prepare_for_member(line, order, description, " NAME [--reason TEXT]");
+    const std::string conninfo = parse_member(line, name, description, " NAME [--reason TEXT]");
+    return with_members(take_out, Order{"fence", {name, reason}}, conninfo);
 }
 
 Action unfence_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::unfence;
+    std::string name;
     const std::string description = "pg_hactl unfence returns a standby to service after \"pg_hactl fence\".";
-    return prepare_for_member(line, order, description, " NAME");
+    const std::string conninfo = parse_member(line, name, description, " NAME");
+    return with_members(run_order, Order{"unfence", {name}}, conninfo);
 }
 
 Action remove_command(CommandLine &line) {
-    OrderOptions order;
-    order.order = Order::remove;
+    std::string name;
     const std::string description =
         "pg_hactl remove removes a permanently lost member from the cluster. It refuses a member\n"
         "that is still reachable, so stop that member first.";
-    return prepare_for_member(line, order, description, " NAME");
+    const std::string conninfo = parse_member(line, name, description, " NAME");
+    return with_members(remove_member, Order{"remove_member", {name}}, conninfo);
 }
 
 } // namespace pg_ha::cli
