@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "drill.hpp"
-
+//
+// pg_hactl drill: the failover that everybody should practise.  A client writes while the primary is handed over, or killed,
+// and then handed back; the report says for how long it could not write, which errors it got, and that every server has what it was told of.
+//
+// Must never begin on a cluster that is not healthy.
 #include "cli/host/account.hpp"
 #include "client/wait.hpp"
 #include "core/address_text.hpp"
@@ -26,6 +29,16 @@
 namespace pg_ha::cli {
 
 namespace {
+
+struct DrillOptions {
+    Conninfo conninfo; // of all servers, or of the local one
+    std::string kill;  // for the shell, with {host}, {port} and {name} of the primary; empty: hand over
+
+    // The connection options that lead the client to a router. Empty: the client connects to the servers.
+    Conninfo router;
+
+    SwitchoverOptions switchover{};
+};
 
 constexpr const char *table = "public.pg_ha_drill";
 constexpr auto step_patience = std::chrono::seconds(120);
@@ -177,8 +190,6 @@ private:
     Cluster &cluster_;
 };
 
-} // namespace
-
 int run_drill(const DrillOptions &options) {
     Cluster cluster(options.conninfo);
     const View before = look(cluster);
@@ -213,6 +224,8 @@ int run_drill(const DrillOptions &options) {
     std::cout << (missing == 0 ? "passed: nothing was lost" : "FAILED: acknowledged rows are missing") << std::endl;
     return missing == 0 ? exit_done : exit_failed;
 }
+
+} // namespace
 
 Action drill_command(CommandLine &line) {
     DrillOptions drill;

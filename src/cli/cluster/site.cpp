@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "site.hpp"
-
+//
+// pg_hactl site: which servers vote, where a cluster stands at two places.  Those of the other place follow without a vote, so
+// no cut between the places and no loss of one makes a second primary.
+//
+// Must never take votes away before those who get them can elect, and never force anything that was not asked for.
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "connection_option.hpp"
@@ -19,6 +22,14 @@
 namespace pg_ha::cli {
 
 namespace {
+
+struct SiteOptions {
+    bool is_failover = false; // the primary is lost with its site
+    Conninfo conninfo;
+    std::set<std::string> to; // names of the servers that shall vote
+    bool accept_data_loss = false;
+    SwitchoverOptions switchover{};
+};
 
 constexpr auto patience = std::chrono::minutes(5);
 constexpr const char *site_go_on = "Run the same command again to continue. \"pg_hactl status\" shows which members vote.";
@@ -150,7 +161,7 @@ void check_chosen(Cluster &cluster, SiteOptions &options, const std::vector<Site
                 cluster.connect(server.address);
             } catch (const Failure &failure) {
                 options.to.erase(server.name);
-                if (options.order == SiteOrder::switchover || options.to.empty())
+                if (!options.is_failover || options.to.empty())
                     throw Failure(server.name + " could not be queried: " + failure.what(),
                                   "Nothing has been changed. To continue without that server, leave it out of --to.", failure.status());
                 std::cerr << "WARNING:  " << server.name << " could not be queried, and is left out: " << failure.what() << "\n";
@@ -173,12 +184,10 @@ void check_primary(const std::vector<SiteServer> &servers, bool failover) {
             throw Failure(server.name + " is the primary, and at the other site", "Run \"pg_hactl site switchover\", which loses no data.");
 }
 
-} // namespace
-
 int run_site(const SiteOptions &asked) {
     SiteOptions options = asked;
     Cluster cluster(options.conninfo);
-    const bool failover = options.order == SiteOrder::failover;
+    const bool failover = options.is_failover;
     const View view = look(cluster);
     const std::vector<SiteServer> servers = servers_in(view, options);
     const bool headless = judge(view).status == exit_no_primary;
@@ -202,6 +211,8 @@ int run_site(const SiteOptions &asked) {
     return exit_done;
 }
 
+} // namespace
+
 Action site_command(CommandLine &line) {
     SiteOptions site;
     std::string what, to, conninfo;
@@ -223,8 +234,8 @@ Action site_command(CommandLine &line) {
     });
     if (what != "switchover" && what != "failover")
         line.misuse(what.empty() ? "\"switchover\" or \"failover\" is missing" : "\"" + what + "\" is neither \"switchover\" nor \"failover\"");
-    site.order = what == "failover" ? SiteOrder::failover : SiteOrder::switchover;
-    if (site.accept_data_loss && site.order == SiteOrder::switchover)
+    site.is_failover = what == "failover";
+    if (site.accept_data_loss && !site.is_failover)
         line.misuse("a switchover loses no data, so there is none to accept");
     for (const std::string &name : split_list(to))
         site.to.insert(name);

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "doctor.hpp"
-
+//
+// pg_hactl doctor: everything that is wrong with a member and its cluster, or will be at the next failover, each with its
+// cure.  It looks from where the members do: at each of their ports, with their own role.
+//
+// Must never change anything, and never call well what it could not look at.
 #include "backup_checks.hpp"
 #include "checkup.hpp"
 #include "cli/cluster/reason_codes.hpp"
@@ -33,6 +36,11 @@
 namespace pg_ha::cli {
 
 namespace {
+
+struct DoctorOptions {
+    std::string directory; // empty: Debian's cluster
+    bool json = false;
+};
 
 // Each member as this one would stream from it.
 void visit_members(const Answer &members, const Conninfo &login, std::vector<ServerFacts> &servers, Report &report) {
@@ -187,8 +195,6 @@ void check_running(const LocalServer &server, Report &report) {
         report.find("routers", view.asked, "its router does not run", "Run: systemctl start " + shell_argument(unit) + ".");
 }
 
-} // namespace
-
 int run_doctor(const DoctorOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     bool running = is_running(server);
@@ -215,6 +221,8 @@ int run_doctor(const DoctorOptions &options) {
     std::cout << (options.json ? report.for_programs() : report.for_people());
     return report.findings().empty() ? exit_done : exit_failed;
 }
+
+} // namespace
 
 Action doctor_command(CommandLine &line) {
     DoctorOptions doctor;
