@@ -13,12 +13,21 @@
 #include <ctime>
 #include <iostream>
 #include <set>
-#include <time.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
 
 namespace {
+
+struct StatusOptions {
+    Conninfo conninfo;
+    bool json = false;
+    double interval = 2; // of watch, seconds
+    unsigned count = 0;  // of watch; 0: without end
+    FindUnfinished find_unfinished = nullptr;
+};
+
+constexpr const char *status_exit_status = "0 healthy, 1 degraded, 2 no primary, 3 no member reachable,\n4 invalid command line.";
 
 // Columns of ha_members that the table shows or that are of no use to people; whatever else a server
 // tells of a member (how far a rejoin has come) is shown below it under its own name.
@@ -209,15 +218,6 @@ std::vector<Trouble> troubles_of_others(Cluster &cluster, const View &view) {
 
 void write_out(const std::string &text) { std::cout << text << std::flush; }
 
-std::string now_text() {
-    const std::time_t now = std::time(nullptr);
-    std::tm parts = {};
-    ::localtime_r(&now, &parts);
-    char text[64];
-    std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &parts);
-    return text;
-}
-
 // None if the user has named another host, or may not read this host's files.
 std::vector<UnfinishedCommand> unfinished_here(const StatusOptions &options, Cluster *reached) {
     try {
@@ -266,6 +266,37 @@ std::string round_of_watch(const StatusOptions &options, int &status) {
             return json_line({{"health", nullptr}});
         return std::string("no member is reachable: ") + failure.what() + "\n";
     }
+}
+
+int run_status(const StatusOptions &options) {
+    const View view = look_with_journals(options);
+    const Health health = judge(view);
+    write_out(options.json ? format_json(view, health) : format_status(view, health));
+    return health.status;
+}
+
+int run_watch(const StatusOptions &options) {
+    const bool screen = ::isatty(STDOUT_FILENO) && !options.json;
+    int status = exit_done;
+    try {
+        for (unsigned round = 1;; round++) {
+            const std::string text = round_of_watch(options, status);
+            if (options.json)
+                write_out(text);
+            else
+                write_out((screen ? "\033[H\033[2J" : "") + time_text(std::time(nullptr)) + "  " + text + (screen ? "" : "\n"));
+            if (round == options.count)
+                return status;
+            (void)poll_until(std::chrono::milliseconds(std::llround(options.interval * 1000)), [] { return false; });
+        }
+    } catch (const os::Stopped &) {
+        return status;
+    }
+}
+
+void declare_status(CommandLine &line, StatusOptions &options, std::string &conninfo) {
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.flag("json", options.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
 }
 
 } // namespace
@@ -392,44 +423,16 @@ View look(const Conninfo &conninfo) {
     return look(cluster);
 }
 
-int run_status(const StatusOptions &options) {
-    const View view = look_with_journals(options);
-    const Health health = judge(view);
-    write_out(options.json ? format_json(view, health) : format_status(view, health));
-    return health.status;
-}
-
-int run_watch(const StatusOptions &options) {
-    const bool screen = ::isatty(STDOUT_FILENO) && !options.json;
-    int status = exit_done;
-    try {
-        for (unsigned round = 1;; round++) {
-            const std::string text = round_of_watch(options, status);
-            if (options.json)
-                write_out(text);
-            else
-                write_out((screen ? "\033[H\033[2J" : "") + now_text() + "  " + text + (screen ? "" : "\n"));
-            if (round == options.count)
-                return status;
-            (void)poll_until(std::chrono::milliseconds(std::llround(options.interval * 1000)), [] { return false; });
-        }
-    } catch (const os::Stopped &) {
-        return status;
-    }
-}
-
 Action status_command(CommandLine &line, FindUnfinished find_unfinished) {
     StatusOptions status;
     status.find_unfinished = find_unfinished;
     std::string conninfo;
-    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
-    line.flag("json", status.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
+    declare_status(line, status, conninfo);
     line.parse({
         .description = "pg_hactl status shows the health of the cluster, and the role and replication lag of each\n"
                        "member.",
         .usage = {"[-d CONNINFO] [--json]"},
-        .exit_status = "0 healthy, 1 degraded, 2 no primary, 3 no member reachable,\n"
-                       "4 invalid command line.",
+        .exit_status = status_exit_status,
     });
     return with_members(run_status, status, conninfo);
 }
@@ -438,15 +441,13 @@ Action watch_command(CommandLine &line, FindUnfinished find_unfinished) {
     StatusOptions status;
     status.find_unfinished = find_unfinished;
     std::string conninfo;
-    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
-    line.flag("json", status.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
+    declare_status(line, status, conninfo);
     line.option("interval,n", "SECONDS", status.interval, "time between updates (default: 2)");
     line.option("count", "N", status.count, "exit after N updates");
     line.parse({
         .description = "pg_hactl watch shows the status of the cluster repeatedly, until you interrupt it.",
         .usage = {"[-d CONNINFO] [--interval SECONDS] [--count N] [--json]"},
-        .exit_status = "0 healthy, 1 degraded, 2 no primary, 3 no member reachable,\n"
-                       "4 invalid command line.",
+        .exit_status = status_exit_status,
     });
     if (!(status.interval >= 0.1 && status.interval <= 86400))
         line.misuse("the interval must be between 0.1 and 86400 seconds");

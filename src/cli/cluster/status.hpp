@@ -55,17 +55,8 @@ bool only_reads(const Answer &members, std::size_t row); // pg_ha.voter is off t
 std::string format_status(const View &view, const Health &health);
 std::string format_json(const View &view, const Health &health);
 
-struct StatusOptions {
-    Conninfo conninfo;
-    bool json = false;
-    double interval = 2; // of watch, seconds
-    unsigned count = 0;  // of watch; 0: without end
-    FindUnfinished find_unfinished = nullptr;
-};
 View look(Cluster &cluster); // throws Failure with exit_unreachable
 View look(const Conninfo &conninfo);
-int run_status(const StatusOptions &options);
-int run_watch(const StatusOptions &options);
 
 // The journals belong to higher layers, so the caller says how to read them.
 Action status_command(CommandLine &line, FindUnfinished find_unfinished);
