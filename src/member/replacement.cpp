@@ -15,7 +15,7 @@ inline namespace member_files {
 
 namespace {
 
-// By this file, release 1.1 knows that the original of the control file is elsewhere.
+// An interrupted rejoin of a release up to 1.6 has left this file beside the copy of the control file.
 constexpr const char *stand_in = "pg_ha.stand_in";
 
 std::string path_in(const std::string &directory, const std::string &name) { return directory + "/" + name; }
@@ -97,7 +97,6 @@ void take_out_global_files(const std::string &global, const std::string &place) 
     if (!os::exists(place + "/pg_control"))
         os::copy_file(global + "/pg_control", place + "/pg_control");
     move_global_files(global, place);
-    os::write_file(path_in(global, stand_in), "pg_ha rewinds this server; the original is in pg_ha.rejoin\n");
 }
 
 void put_in_global_files(const std::string &place, const std::string &global) {

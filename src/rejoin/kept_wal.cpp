@@ -183,12 +183,12 @@ static void require_room(const Places &places, std::uint64_t needed) {
 }
 
 // Copies may take half of the free space, so that they never prevent a rewind.
-Lsn oldest_wal_to_keep(const Places &places, std::uint64_t segment_bytes, Lsn redo, bool source_omits_wal) {
+Lsn oldest_wal_to_keep(const Places &places, std::uint64_t segment_bytes, Lsn redo) {
     std::multiset<std::uint64_t> present;
     for (const std::string &name : os::entries(wal(places)))
         if (const auto segment = parse_segment(name, segment_bytes))
             present.insert(segment->number);
-    const bool links = source_omits_wal && os::on_one_disk(wal(places), places.state);
+    const bool links = os::on_one_disk(wal(places), places.state);
     std::uint64_t files_left = links ? present.size() : os::free_bytes(places.state) / 2 / segment_bytes;
     std::uint64_t first = raw(redo) / segment_bytes;
     for (; first > 0 && present.contains(first - 1) && present.count(first - 1) <= files_left; first--)

@@ -37,7 +37,7 @@ void keep_tail(const Places &places, const ControlData &control, Position own);
 void put_back_tail(const Places &places);
 // Where the WAL begins that survives the rewind. Recovery needs it from `redo` on. Older segments are there because this
 // member retains them for a slot, the archive or another member.
-Lsn oldest_wal_to_keep(const Places &places, std::uint64_t segment_bytes, Lsn redo, bool source_omits_wal);
+Lsn oldest_wal_to_keep(const Places &places, std::uint64_t segment_bytes, Lsn redo);
 // For RejoinJournal::own_segments.  Empty if a segment between the two positions is missing.
 std::string own_segments(const Places &places, std::uint64_t segment_bytes, Lsn from, Lsn fork);
 // Returns the directory under diverged/.  Throws std::runtime_error if there is no room.

@@ -204,9 +204,7 @@ bool Work::save(std::string &why) {
     const os::Interruption watch = watch_term(state_, journal_.primary);
     check_source(journal_);
     const std::uint64_t segment_bytes = read_control_data(journal_.program_directory, hidden()).segment_bytes;
-    const bool omits_wal = source_can_omit_wal(journal_);
-    const auto set_own_segments = [&](Lsn from, Lsn fork) { journal_.own_segments = omits_wal ? own_segments(places(), segment_bytes, from, fork) : ""; };
-    set_own_segments(journal_.fork.lsn, journal_.fork.lsn); // for the estimate of the disk space
+    journal_.own_segments = own_segments(places(), segment_bytes, journal_.fork.lsn, journal_.fork.lsn); // for the estimate of the disk space
     const os::Ran ran = dry_run_pg_rewind(journal_, segment_bytes);
     const std::optional<Divergence> found = parse_divergence(ran.output);
     if (not_let_in(ran))
@@ -230,8 +228,8 @@ bool Work::save(std::string &why) {
     Lsn redo = Lsn::none;
     if (!read_own_files([&] { return redo = redo_of(journal_, *found, segment_bytes), true; }, why))
         return false;
-    const Lsn oldest = oldest_wal_to_keep(places(), segment_bytes, redo, omits_wal);
-    set_own_segments(oldest, found->fork.lsn);
+    const Lsn oldest = oldest_wal_to_keep(places(), segment_bytes, redo);
+    journal_.own_segments = own_segments(places(), segment_bytes, oldest, found->fork.lsn);
     journal_.aside = keep_diverged_wal(places(), journal_, segment_bytes, *found, oldest);
     check_source_intact(journal_, journal_.primary, journal_.conninfo);
     check_source(journal_);
@@ -331,10 +329,6 @@ void Work::finish() {
 }
 
 void Work::begin_clone(const std::string &why) {
-    if (journal_.needed && can_return()) {
-        journal_.clone = why;
-        throw std::runtime_error("a re-clone would cost this server its vote, which " + journal_.primary + " needs while another server is missing; " + why);
-    }
     if (journal_.aside.empty() && !(journal_.by_operator && journal_.own == journal_.fork))
         journal_.aside = keep_diverged_wal(places(), journal_);
     journal_.text = why;

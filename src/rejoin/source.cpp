@@ -135,11 +135,6 @@ void check_source_intact(const RejoinJournal &journal, const std::string &name, 
     os::say(refusal + ": pages that were intact only in the half-rewound files are lost");
 }
 
-bool source_can_omit_wal(const RejoinJournal &journal) {
-    Session source = connect_to(with_limits(journal));
-    return source.value(std::string("SELECT pg_catalog.current_setting('") + own_segments_setting + "', true) IS NOT NULL") == "t";
-}
-
 // The file may name a restore point in any encoding, so it is read as bytes.
 std::string source_history(const RejoinJournal &journal) {
     if (raw(journal.timeline) == 1)

@@ -31,7 +31,6 @@ void check_source(const RejoinJournal &journal);
 // Refuses a source with the defect data_damaged, which it may have got since the request, or one that does not say.
 // Once pg_rewind has written, no server can open the old files, so this only logs the risk.
 void check_source_intact(const RejoinJournal &journal, const std::string &name, const std::string &conninfo);
-bool source_can_omit_wal(const RejoinJournal &journal); // from what pg_rewind copies
 // The text of the history file of the source's timeline.
 std::string source_history(const RejoinJournal &journal);
 bool source_has_segment(const RejoinJournal &journal, const std::string &name);

@@ -102,7 +102,7 @@ void take_over_libraries(Join &join, Session &source) {
         std::cerr << "WARNING:  the role may not see shared_preload_libraries of " << source.server() << ", so this server may lack some of them\n";
 }
 
-// With the settings that restrict access to it.  Release 1.0 has none of them.
+// With the settings that restrict access to it.
 void take_over_http_port(Join &join, const ReadSetting &planned, Session &source) {
     const auto theirs = [&source](const char *name) { return source.value("SELECT pg_catalog.current_setting($1, true)", {name}); };
     Settings &settings = join.clone.settings;

@@ -107,7 +107,7 @@ Remaining check_cluster_can_spare(const HostMember &member) {
     if (is_primary)
         check_can_switch_over(member);
     const MemberReply reply = complete_request(member.credentials(), peer_of(primary), RequestKind::check_secret, "");
-    if (reply.status >= ReplyStatus::old_release)
+    if (reply.status == ReplyStatus::not_authenticated || reply.status == ReplyStatus::unreachable)
         throw Failure("the primary " + primary.name + " cannot take the request: " + reply.text,
                       "Nothing has been changed. Run \"pg_hactl leave --local-only\" here, and then \"pg_hactl "
                       "remove " +

@@ -20,7 +20,6 @@ constexpr const char *path_on_source =
     "coalesce(nullif(pg_catalog.current_setting('pg_ha.secret_file'), ''),"
     " coalesce(nullif(pg_catalog.current_setting('pg_ha.state_directory'), ''),"
     " pg_catalog.current_setting('data_directory') || '.pg_ha') || '/secret')";
-constexpr const char *former_path = "'pg_ha.secret'"; // of the versions before, in the data directory
 
 ClusterSecret given_secret(const std::string &file, const std::string &text) {
     try {
@@ -61,13 +60,8 @@ void check_cluster(Session &source, const ClusterSecret &secret, const std::stri
 } // namespace
 
 std::optional<ClusterSecret> ask_for_secret(Session &member) {
-    for (const char *path : {path_on_source, former_path}) {
-        const auto answer = member.try_ask(std::string("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(") + path + "), 'hex') AS secret");
-        if (answer && answer->rows() == 1)
-            if (const auto secret = parse_secret(from_hexadecimal(answer->text(0, "secret"))))
-                return secret;
-    }
-    return std::nullopt;
+    const auto answer = member.try_ask(std::string("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(") + path_on_source + "), 'hex') AS secret");
+    return answer ? parse_secret(from_hexadecimal(answer->text(0, "secret"))) : std::nullopt;
 }
 
 NewSecret find_secret(const CloneOptions &options, NewSettings &settings, Session &source, const std::string &state_directory) {

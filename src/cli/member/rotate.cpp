@@ -40,7 +40,7 @@ struct RotateOptions {
 // A witness that cannot replace its secret file itself.
 struct ManualWitness {
     Member member;
-    std::string file; // empty if it is not known
+    std::string file;
 };
 
 // Each list is sorted by name. Of two concurrent rotations, the first member therefore lets only one finish.
@@ -86,14 +86,9 @@ void check_members(Rotation &rotation, const RotateOptions &options) {
     std::string exclusions;
     for (const Member &member : rotation.included) {
         const MemberReply reply = complete_request(rotation.credentials, member, RequestKind::check_secret, "");
-        const bool is_old = reply.status == ReplyStatus::old_release;
         const bool is_read_only = reply.status == ReplyStatus::read_only;
-        if (member.kind == MemberKind::witness && (is_old || is_read_only)) {
-            rotation.manual.push_back({member, is_read_only ? reply.text : ""});
-        } else if (is_old) {
-            throw Failure(member.name + " cannot take part: " + reply.text,
-                          "Nothing has been changed. Upgrade it first, or see \"Rotating manually\" in "
-                          "docs/security.md.");
+        if (is_read_only && member.kind == MemberKind::witness) {
+            rotation.manual.push_back({member, reply.text});
         } else if (is_read_only && options.secret) {
             throw Failure(member.name + " cannot replace its secret file \"" + reply.text + "\"",
                           "Nothing has been changed. Make the file and its directory writable, or see \"Rotating "
@@ -174,9 +169,8 @@ void require_manual_witnesses(const Rotation &rotation, const SecretKey &key) {
             }))
             continue;
         names += (names.empty() ? "" : ", ") + witness.member.name;
-        steps += "On " + witness.member.peer.host + ", replace the content of " +
-                 (witness.file.empty() ? "the witness's secret_file" : "\"" + witness.file + "\"") +
-                 " with that of this host's \"" + file + "\", and run \"systemctl reload pg_ha_witness\". ";
+        steps += "On " + witness.member.peer.host + ", replace the content of \"" + witness.file +
+                 "\" with that of this host's \"" + file + "\", and run \"systemctl reload pg_ha_witness\". ";
     }
     if (names.empty())
         return;
@@ -195,16 +189,6 @@ void rotate_secret(Rotation &rotation) {
     check_no_new_members(rotation.host);
     take_round(rotation.credentials, rotation.with_secret, RequestKind::keep_only_secret, value);
     os::remove_tree(file_for_witnesses(rotation.host));
-}
-
-Connection primary_for_rotation(Cluster &cluster, const HostMember &host) {
-    reach_primary(host); // after an interrupted rotation, this finds the password that it accepts
-    Connection primary = cluster.primary();
-    if (primary.session.value("SELECT pg_catalog.to_regprocedure($1) IS NULL",
-                              {primary.schema + "ha_set_replication_password(pg_catalog.text)"}) == "t")
-        throw Failure("the extension is too old to change the replication password",
-                      "Nothing has been changed. Run ALTER EXTENSION pg_ha UPDATE on the primary, or use --secret.");
-    return primary;
 }
 
 // The data members that have not replayed the primary's WAL up to now, after a short wait.
@@ -276,7 +260,9 @@ int rotate_cluster(const HostMember &host, RotateOptions options) {
     std::optional<CommandLock> lock;
     if (options.password) {
         check_passwords(rotation);
-        primary.emplace(primary_for_rotation(cluster.emplace(host.server.conninfo()), host));
+        cluster.emplace(host.server.conninfo());
+        reach_primary(host); // after an interrupted rotation, this finds the password that it accepts
+        primary.emplace(cluster->primary());
         lock.emplace("rotate", *cluster).hold({}); // the last of two changes would win on the primary
     }
     // The secret goes first, so that the new password never travels under the old one.

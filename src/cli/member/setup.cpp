@@ -40,7 +40,7 @@ void Steps::take(const std::string &what, const std::function<void()> &action) c
 std::string awaits_restart(Session &server) try {
     return server.value("SELECT pg_catalog.format('pending_restart AND name::text = ANY (%L)', pending) FROM " +
                         server.required_schema() + "ha_restart_status()");
-} catch (const Failure &) { // the extension may be missing or too old
+} catch (const Failure &) { // the extension may be missing
     return "pending_restart";
 }
 

@@ -82,7 +82,6 @@ protected:
         EXPECT_FALSE(fs::exists(root_ + "/base"));
         EXPECT_TRUE(fs::exists(root_ + "/global/pg_control")) << "a start comes as far as our library";
         EXPECT_FALSE(fs::exists(root_ + "/global/1262"));
-        EXPECT_TRUE(fs::exists(root_ + "/global/pg_ha.stand_in")) << "or the last release would remove the original";
         for (const char *own : {"postgresql.conf", "postmaster.pid", "standby.signal", "PG_VERSION"})
             EXPECT_TRUE(fs::exists(root_ + "/" + own)) << own;
         const std::string hidden = hidden_directory(root_);
@@ -100,6 +99,15 @@ TEST_F(HidingTest, ThereAndBackAgain) {
     expect_hidden();
     bring_back(root_);
     EXPECT_EQ(whole_, os::tree(root_));
+    bring_back(root_);
+    EXPECT_EQ(whole_, os::tree(root_));
+}
+
+TEST_F(HidingTest, AFileThatAnEarlierReleaseHasLeftIsRemoved) {
+    hide(root_);
+    EXPECT_FALSE(fs::exists(root_ + "/global/pg_ha.stand_in"));
+    os::spill(root_ + "/global/pg_ha.stand_in", "pg_ha rewinds this server");
+    hide(root_);
     bring_back(root_);
     EXPECT_EQ(whole_, os::tree(root_));
 }

@@ -86,7 +86,7 @@ TEST_F(ResumedRewind, WithoutItsOwnCompleteRecordNothingIsChanged) {
 TEST_F(ResumedRewind, RetainedWalIsKeptBackToTheFirstGap) {
     for (const std::uint64_t number : {1, 3, 4, 5, 6})
         os::spill(outside("wal/" + segment_name({Timeline{1}, number}, small_segment)), "");
-    EXPECT_EQ(raw(oldest_wal_to_keep(places, small_segment, Lsn{5 * small_segment + 9}, true)), 3 * small_segment);
+    EXPECT_EQ(raw(oldest_wal_to_keep(places, small_segment, Lsn{5 * small_segment + 9})), 3 * small_segment);
 }
 
 TEST(ForkSegment, BelongsToTheNewestTimelineThatBeginsInIt) {
