@@ -197,6 +197,11 @@ note_process('wien');
 $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $wien, '-w', 'stop');
 
 # -- the whole cluster is restored from a backup, as docs/manual-restore.md says
+my $extension = q{SELECT extversion, has_table_privilege('reader', 'public.ha_events', 'SELECT') FROM pg_extension WHERE extname = 'pg_ha'};
+is(ask('oslo', q{DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION '1.6'; CREATE ROLE reader; GRANT SELECT ON ha_events TO reader}), '',
+    'the backup will have the extension of 1.6');
+$ctl->says(0, qr{is a member of a cluster already}, 'create on a member', @take_over);
+is(ask('oslo', $extension), '1.6|t', '... leaves the extension alone, since other members may run 1.6');
 $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', "$dir/backup", '-h', $dir, '-p', $oslo_port, qw(-c fast --no-sync));
 for my $name (qw(bern oslo)) {
     $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $cluster->data($name), '-w', 'stop');
@@ -209,6 +214,8 @@ $ctl->says(0, qr{^remove recovery_target_time from .*primary oslo}ms, 'create ma
 note_process('oslo');
 is(ask('oslo', 'SELECT id FROM old'), 7, '... with its data');
 is(ask('oslo', 'SHOW recovery_target_time'), '', '... and forgets where the recovery has ended');
+is(ask('oslo', $extension), ask('oslo', q{SELECT default_version, true FROM pg_available_extensions WHERE name = 'pg_ha'}),
+    '... and updates the extension, which keeps its grants');
 ($status, $invitation) = $ctl->run('invite', '-D', $oslo);
 PgHaCluster::write_file("$dir/invitation_of_oslo", $invitation);
 $ctl->says(0, qr{bern}, '... and join makes a standby of it', adopt($oslo_port, "$dir/invitation_of_oslo"));

@@ -146,7 +146,9 @@ void make_role(Session &session, const Plan &plan, bool exists, Undo &undo) {
 
 // Returns its schema, quoted and with a dot.
 std::string make_extension(Session &session, const Plan &plan) {
-    if (!session.schema()) {
+    if (session.schema()) { // as after a restore
+        update_extension(session);
+    } else {
         const bool has_public = session.value("SELECT pg_catalog.to_regnamespace('public') IS NOT NULL") == "t";
         if (!has_public) {
             std::cout << "  the extension goes into schema ha, because there is no schema public" << std::endl;

@@ -157,6 +157,11 @@ bool is_member(Session &server) {
     return schema && server.value("SELECT role <> 'passive' FROM " + *schema + "ha_cluster") == "t";
 }
 
+void update_extension(Session &server) {
+    if (server.value("SELECT installed_version = default_version FROM pg_catalog.pg_available_extensions WHERE name = 'pg_ha'") != "t")
+        server.ask("ALTER EXTENSION pg_ha UPDATE");
+}
+
 std::unique_ptr<Session> wait_for(const LocalServer &server) {
     std::unique_ptr<Session> session;
     const auto accepts_login = [&] {

@@ -70,6 +70,9 @@ HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access); // f
 Conninfo protected_login(const ReadSetting &planned, const Conninfo &login, HbaRules added = {}, bool has_scram_password = false);
 void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo);
 
+// Only before a new cluster begins, which has no member of an earlier release. The session is one for SessionUse::ddl.
+void update_extension(Session &server);
+
 bool has_pg_ha(Session &server);                              // loaded
 bool is_member(Session &server);                              // of a cluster
 std::unique_ptr<Session> wait_for(const LocalServer &server); // for a superuser_session(); throws Failure
