@@ -56,9 +56,7 @@ void start_new_primary(const LocalServer &server) {
     const std::unique_ptr<Session> session = wait_for(server);
     if (!is_member(*session)) {
         session->override_defaults(SessionUse::ddl);
-        if (session->value("SELECT installed_version = default_version FROM pg_catalog.pg_available_extensions"
-                           " WHERE name = 'pg_ha'") != "t")
-            session->ask("ALTER EXTENSION pg_ha UPDATE");
+        update_extension(*session);
         set_current_password(server, *session);
         session->ask(std::string("SET application_name = '") + restore_application_name + "'");
         session->value("SELECT " + session->required_schema() + "ha_bootstrap()");
