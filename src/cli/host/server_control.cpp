@@ -5,6 +5,7 @@
 #include "client/wait.hpp"
 #include "driver/repository_file.hpp"
 #include "host_member.hpp"
+#include "member/running.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 
@@ -20,6 +21,7 @@ namespace {
 
 constexpr std::chrono::minutes stalled_start_timeout{10};
 constexpr std::chrono::hours stop_timeout{1};
+constexpr std::chrono::seconds exit_timeout{10};
 
 Failure control_failure(const LocalServer &server, const std::string &action, const std::string &output = "") {
     const std::string end = end_of_log(server);
@@ -68,13 +70,23 @@ void control(const LocalServer &server, const std::string &action) {
         throw control_failure(server, action, ran.output);
 }
 
+// The tools wait only until postmaster.pid is gone. The postmaster holds pg_ha's lock until it has exited, and a start
+// would take it for a running server.
+void wait_for_exit(const LocalServer &server) {
+    (void)poll_until(exit_timeout, [&] {
+        return os::exists(server.directory + "/postmaster.pid") || !member_runs(server.directory);
+    });
+}
+
 // The tools give up after a minute, which a large server's last checkpoint can exceed.
 void shut_down(const LocalServer &server) try {
     if (has_postmaster(server) || !server.unit().empty())
         control(server, "stop");
+    wait_for_exit(server);
 } catch (const Failure &) {
     (void)poll_until(stop_timeout,
                      [&] { return read_lock_file(server.directory).status != "stopping" || !has_postmaster(server); });
+    wait_for_exit(server);
     if (has_postmaster(server))
         throw;
 }
