@@ -57,6 +57,10 @@ refuses(3, qr{pg_hba\.conf rejects replication.*HINT:  Add a line}s, 'pg_hba.con
 refuses(3, qr{replication.*HINT:  Grant the privilege}si, 'a role that may not replicate', 'paris', $as->('reader'));
 refuses(3, qr{Connection refused}, 'a server that is down', 'paris', 'host=127.0.0.1 port=1 user=postgres');
 refuses(4, qr{invalid connection string.*HINT}s, 'a connection string that is none', 'paris', 'nonsense');
+$cluster->sql('london', 'ALTER FUNCTION pg_settings_get_flags RENAME TO real_flags;'
+    . q{ CREATE FUNCTION pg_catalog.pg_settings_get_flags(text) RETURNS text[] RETURN real_flags(nullif($1, 'pg_ha.refuse_slot_loss'))});
+refuses(1, qr{runs pg_ha 1\.5 or earlier.*HINT:  Update all members}s, 'a source that lacks a setting of 1.6', 'paris', $london);
+$cluster->sql('london', 'DROP FUNCTION pg_settings_get_flags; ALTER FUNCTION real_flags RENAME TO pg_settings_get_flags');
 $ctl->says(1, qr{the new server has no name.*--node-name}s, 'no name',
     'clone', '-D', $cluster->data('paris'), '--from', $london, mapping('london', 'paris'));
 $ctl->says(1, qr{has a member "london" already.*HINT}s, 'the name of another member',

@@ -3,6 +3,7 @@
 
 #include "cli/host/member_login.hpp"
 #include "client/failure.hpp"
+#include "core/release.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -72,6 +73,9 @@ void check_server(Session &session, int local_version) {
     // A name in postgresql.conf that no library has claimed is not in this view.
     if (session.value("SELECT count(*) FROM pg_catalog.pg_settings WHERE name = 'pg_ha.port'") != "1")
         throw Failure(session.server() + " has not loaded pg_ha", "Clone from a member of the cluster.");
+    // Release 1.6 has added this setting. A mere line in the files would have flags.
+    if (session.value("SELECT pg_catalog.pg_settings_get_flags('pg_ha.refuse_slot_loss')") != "{}")
+        throw Failure(too_old(session.server(), "1.5 or earlier"), too_old_hint);
     if (session.value("SELECT pg_catalog.current_setting('wal_level')") == "minimal")
         throw Failure("wal_level of " + session.server() + " is minimal", "Set it to replica there, and restart.");
     if (session.value("SELECT pg_catalog.pg_is_in_recovery()") == "t" &&
