@@ -123,7 +123,7 @@ void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &optio
     double seconds = 0;
     const bool is_restored = options.prefers_backup && try_backup(server, target);
     const os::Amount copied = is_restored ? os::Amount{} : copy(server.source, options, target, seconds);
-    write_secret_into_copy(server.secret, server.options, *server.source.session, target.copy());
+    write_secret_into_copy(server, target.copy());
     write_settings(target.copy(), server);
     target.bring_out();
     target.finish();

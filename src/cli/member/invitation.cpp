@@ -8,7 +8,7 @@
 #include "driver/password_file.hpp"
 #include "cli/host/local_server.hpp"
 #include "cli/host/member_settings.hpp"
-#include "new_secret.hpp"
+#include "new_server.hpp"
 #include "os/process.hpp"
 #include "os/user_text.hpp"
 #include "client/session.hpp"

@@ -7,14 +7,16 @@
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "cli/host/host_software.hpp"
+#include "net/secret.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
+#include "os/user_text.hpp"
 #include "own_address.hpp"
 
 #include <algorithm>
-#include <cstdio>
 #include <iostream>
+#include <system_error>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -100,7 +102,80 @@ void check_members_login(NewServer &server) {
         std::cerr << "WARNING:  the role may not see pg_ha.replication_conninfo, so it was not tried from here\n";
 }
 
+// What a server makes of its settings (src/server/shared/guc.cpp).
+constexpr const char *path_on_source =
+    "coalesce(nullif(pg_catalog.current_setting('pg_ha.secret_file'), ''),"
+    " coalesce(nullif(pg_catalog.current_setting('pg_ha.state_directory'), ''),"
+    " pg_catalog.current_setting('data_directory') || '.pg_ha') || '/secret')";
+
+ClusterSecret given_secret(const std::string &file, const std::string &text) {
+    try {
+        return secret_from_text(!text.empty() ? text
+                                : file == "-" ? os::read_limited(STDIN_FILENO, file, secret_text_bytes_max)
+                                              : os::read_limited(file, secret_text_bytes_max));
+    } catch (const os::TextError &error) {
+        throw Failure("there is no valid cluster secret in \"" + file + "\": the text " + error.what(),
+                      "Copy the file secret from the state directory of a member.");
+    } catch (const std::system_error &error) {
+        throw Failure("could not read the secret from \"" + file + "\": " + error.code().message());
+    }
+}
+
+[[noreturn]] void tell_how_to_get_it(Session &source) {
+    const auto known = source.try_ask(std::string("SELECT ") + path_on_source + " AS path");
+    const std::string host = source.conninfo().get("host"), path = known ? known->text(0, "path") : "STATE_DIRECTORY/secret";
+    throw Failure("role \"" + source.conninfo().get("user") + "\" may copy the data of " + source.server() +
+                      ", but not read the cluster's secret, which makes a server a member",
+                  "Copy it manually: ssh " + shell_argument(host) + " sudo cat " + shell_argument(shell_argument(path)) + // ssh starts a second shell
+                      " | pg_hactl clone ... --secret-file=-\nOr name a superuser in --from.");
+}
+
+bool begin_alike(const std::vector<SecretKey> &a, const std::vector<SecretKey> &b) {
+    return a.empty() || b.empty() ? a.empty() == b.empty() : a.front() == b.front();
+}
+
+// As far as the role may know it.
+void check_cluster(Session &source, const ClusterSecret &secret, const std::string &where) {
+    const auto schema = source.schema();
+    const auto answer = schema ? source.try_ask("SELECT cluster_id FROM " + *schema + "ha_cluster") : std::nullopt;
+    const std::string cluster = answer && answer->rows() == 1 ? answer->text(0, "cluster_id") : "";
+    if (!cluster.empty() && cluster != to_string(secret.cluster))
+        throw Failure("the secret in \"" + where + "\" belongs to another cluster, " + to_string(secret.cluster),
+                      "Remove it if no server needs it, or correct --secret-file.");
+}
+
+NewSecret find_secret(NewServer &server) {
+    const CloneOptions &options = server.options;
+    Session &source = *server.source.session;
+    NewSecret found;
+    const std::string set = server.settings.get("pg_ha.secret_file").value_or("");
+    found.path = set.empty() ? state_directory_of(server) + "/secret" : set;
+    found.in_copy = !options.restored && found.path.starts_with(options.directory + "/");
+    const std::string &given = options.secret_file, &text = options.secret;
+    if (!given.empty() || !text.empty()) {
+        found.to_write = given_secret(given, text);
+        check_cluster(source, *found.to_write, given);
+    }
+    if (os::exists(found.path)) {
+        const ClusterSecret present = read_secret(found.path);
+        check_cluster(source, present, found.path);
+        if (found.to_write && (found.to_write->cluster != present.cluster || !begin_alike(found.to_write->keys, present.keys)))
+            throw Failure("there is another secret in \"" + found.path + "\"", "Remove it if no server needs it.");
+        found.to_write.reset();
+    } else if (!found.to_write) {
+        found.to_write = ask_for_secret(source);
+        if (!found.to_write && !found.in_copy)
+            tell_how_to_get_it(source);
+    }
+    return found;
+}
+
 } // namespace
+
+std::optional<ClusterSecret> ask_for_secret(Session &member) {
+    const auto answer = member.try_ask(std::string("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(") + path_on_source + "), 'hex') AS secret");
+    return answer ? parse_secret(from_hexadecimal(answer->text(0, "secret"))) : std::nullopt;
+}
 
 ReadSetting settings_of(NewServer &server) {
     return [&server](const std::string &name) { return server.settings.get(name); };
@@ -142,10 +217,27 @@ void check_new_server(NewServer &server) {
     if (!server.options.settings.contains("pg_ha.peers"))
         if (const auto peers = peers_to_write(server.settings.get("pg_ha.peers").value_or(""), node, server.source.members))
             server.to_write["pg_ha.peers"] = *peers;
-    server.secret = find_secret(server.options, server.settings, *server.source.session, state_directory_of(server));
+    server.secret = find_secret(server);
 }
 
-void write_secret(NewServer &server) { write_secret(server.secret, state_directory_of(server)); }
+void write_secret(NewServer &server) {
+    if (!server.secret.to_write || server.secret.in_copy)
+        return;
+    make_state_directory(state_directory_of(server));
+    pg_ha::write_secret(server.secret.path, *server.secret.to_write);
+}
+
+void write_secret_into_copy(const NewServer &server, const std::string &copy) {
+    if (!server.secret.in_copy)
+        return;
+    const std::string path = copy + server.secret.path.substr(server.options.directory.size());
+    if (server.secret.to_write) {
+        os::remove_tree(path);
+        pg_ha::write_secret(path, *server.secret.to_write);
+    } else if (!os::exists(path)) {
+        tell_how_to_get_it(*server.source.session);
+    }
+}
 
 FileTexts files_with_settings(const std::string &directory, std::string text, const NewServer &server) {
     if (!server.options.restored)

@@ -7,12 +7,21 @@
 #include "cli/host/member_settings.hpp"
 #include "clone_options.hpp"
 #include "clone_source.hpp"
-#include "new_secret.hpp"
+#include "net/runtime.hpp"
 #include "server_settings.hpp"
 
 namespace pg_ha::cli {
 
 inline constexpr std::uint64_t wal_allowance = 96u << 20; // that comes along with a copy
+
+// The cluster's secret for a new server.  A copy does not bring it: whoever may read the data may not therefore rule the
+// cluster.  It comes from whoever runs the clone, or from a member that lets the role read its files.
+struct NewSecret {
+    std::string path;
+    std::optional<ClusterSecret> to_write; // nothing: it is there already, or comes with the copy
+    bool in_copy = false;                  // pg_ha.secret_file is inside the data directory that is being cloned
+};
+std::optional<ClusterSecret> ask_for_secret(Session &member); // nothing if the role may not read it
 
 struct NewServer {
     NewServer(const CloneOptions &o, CloneSource s)
@@ -31,6 +40,8 @@ ReadSetting settings_of(NewServer &server); // that it will have
 void check_can_take_cluster_wide(const std::string &config_file);
 void check_new_server(NewServer &server); // throws Failure
 void write_secret(NewServer &server);     // before the directory is whole: a member without it would join nobody
+// If the secret belongs inside the data directory: puts it into the finished copy.  Throws Failure if there is none.
+void write_secret_into_copy(const NewServer &server, const std::string &copy);
 // postgresql.auto.conf and standby.signal in a directory that no server has opened yet.  What tells the source from other
 // servers does not come along.  Cluster-wide values go beside postgresql.conf instead.
 void write_settings(const std::string &directory, const NewServer &server);

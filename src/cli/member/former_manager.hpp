@@ -1,15 +1,22 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The replication slots that a server had before it became a member. Its former manager no longer advances them, so
-// they would retain WAL without a limit, and on all members once this server has been the primary.
+// What Patroni or another manager has left on a server that becomes a member. Each part of Patroni's policy is carried
+// over or named. No manager advances the former replication slots any more, so they would retain WAL without a limit,
+// and on all members once this server has been the primary.
 //
+// Must never print a value of Patroni's files beyond those that it carries over, because they contain passwords.
 // Must never drop a slot that is in use, or one that a user may have made.
 #pragma once
 
-#include "cli/host/local_server.hpp"
-#include "client/session.hpp"
+#include "cli/host/member_settings.hpp"
 
 namespace pg_ha::cli {
+
+// Adds to `asked` what neither the user nor the server's files have set. Does nothing for a server without Patroni.
+void take_over_patroni_policy(const LocalServer &server, Settings &asked);
+
+// True if Patroni has dropped every slot on this server that was not its own. False for a mere copy of such a server.
+bool patroni_owns_slots(const LocalServer &server);
 
 struct FormerSlots {
     std::string on_primary; // through which this standby has streamed; in a cascade, it is on another standby
