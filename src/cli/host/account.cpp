@@ -55,7 +55,7 @@ uid_t user_named(const std::string &name) {
 }
 
 void work_as(uid_t user) {
-    if (::geteuid() == user) // pg_hactl reinit calls join, which looks for the server again
+    if (::geteuid() == user) // a command may look for a server again
         return;
     const passwd *found = ::getpwuid(user);
     if (!found)

@@ -195,7 +195,6 @@ Around look_around(const ContainerOptions &options) {
 
 void create(const ContainerOptions &options, const LocalServer &server) {
     CreateOptions create;
-    create.directory = options.directory;
     create.settings = options.settings;
     create.networks = {"all"}; // what an address of a container says changes
     create.checks_address = false;
@@ -203,15 +202,13 @@ void create(const ContainerOptions &options, const LocalServer &server) {
     stop_server({server, Purpose::step}, NoLock::no_cluster);
 }
 
-void join(const ContainerOptions &options, const Endpoint &member) {
+void join(const ContainerOptions &options, const LocalServer &server, const Endpoint &member) {
     if (const std::string database = foreign_database_in_volume(options.directory); !database.empty())
         throw Failure("a cluster exists, but this host's volume has another database in \"" + database + "\"",
                       "To join without that data, empty the volume, or move the database to \"" + options.directory + ".unused\".");
     JoinOptions join;
-    join.directory = options.directory;
     join.settings = options.settings;
-    join.host = member.host;
-    join.port = port_of(member);
+    join.member = member;
     join.superuser_password = options.password;
     // Without these arguments, the cluster may be one of 1.6 that has no TLS.
     const ReadSetting asked = overlay(options.settings, [](const std::string &) { return std::nullopt; });
@@ -221,7 +218,7 @@ void join(const ContainerOptions &options, const Endpoint &member) {
     join.wal_directory = environment("POSTGRES_INITDB_WALDIR");
     join.caller_starts = true;
     join.checks_address = false;
-    run_join(join);
+    run_join(server, join);
 }
 
 // An object store charges for each request, so a refusal holds for some seconds.
@@ -256,7 +253,7 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
     const Around around = look_around(options);
     if (around.member) {
         newcomer.reset();
-        join(options, *around.member);
+        join(options, server, *around.member);
         return true;
     }
     const std::string maker = address_text(options.hosts.front());
@@ -368,8 +365,7 @@ std::size_t find_host(const CommandLine &line, const std::vector<Endpoint> &host
     return found.front();
 }
 
-} // namespace
-
+// Returns only by throwing Failure.
 int run_container(const ContainerOptions &asked) {
     check_volume(asked.directory);
     check_data_owner(asked.directory);
@@ -423,6 +419,8 @@ int run_container(const ContainerOptions &asked) {
         start_backup_setup(*options.backups, server, options.hosts.size());
     become_postgres(server);
 }
+
+} // namespace
 
 ContainerOptions parse_container(CommandLine &line) {
     ContainerOptions container;

@@ -27,7 +27,6 @@ struct ContainerOptions {
     std::optional<ContainerBackups> backups;
     std::string scripts = "/docker-entrypoint-initdb.d";
 };
-int run_container(const ContainerOptions &options); // returns only by throwing Failure
 
 ContainerOptions parse_container(CommandLine &line);
 

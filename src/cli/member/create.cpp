@@ -327,6 +327,38 @@ void warn_of_members_login(const LocalServer &server) {
     }
 }
 
+int run_create(CreateOptions options) {
+    const LocalServer server = find_local_server(options.directory);
+    if (const auto port = port_from_environment(server))
+        options.settings.emplace("port", *port);
+    if (options.takes_over_backups)
+        check_can_take_over(server);
+    const std::string mark = server.state_directory() + restored_site_mark;
+    const bool is_restored = os::exists(mark);
+    if (!is_restored && !os::exists(server.secret_file()))
+        take_over_patroni_policy(server, options.settings);
+    options.shows_status = !is_restored && !options.takes_over_backups; // it would ask for the steps that follow
+    const bool waits = create_cluster(options, server);
+    const Steps steps(options.dry_run);
+    if (!options.keeps_config_local)
+        share_configuration(steps, server);
+    if (options.takes_over_backups)
+        steps.take("take over the backups that it was restored from", [&] { take_over_backups(server); });
+    else if (is_restored)
+        steps.take("turn the restored backups off, because this is a copy", [&] { finish_copy_of_site(server); });
+    if (!options.dry_run)
+        os::remove_tree(mark);
+    set_up_router(steps, server, options);
+    if (options.dry_run)
+        return exit_done;
+    if (waits)
+        std::cout << "\nNew settings wait for a restart: \"pg_hactl restart --rolling\".\n";
+    std::cout << "\nNext, on each other host:  "
+              << join_command_for(server.setting("pg_ha.advertise_address").value_or("HOST"), server.setting("port").value_or("5432"))
+              << (options.router_port.value_or(0) == 0 ? "" : " --router-port " + std::to_string(*options.router_port)) << "\n";
+    return exit_done;
+}
+
 } // namespace
 
 FirstLogin plan_first_login(const ReadSetting &planned, const std::string &password_file, const std::vector<std::string> &networks, bool is_new) {
@@ -368,37 +400,6 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
         warn_of_members_login(server);
     }
     return waits;
-}
-
-int run_create(CreateOptions options) {
-    const LocalServer server = find_local_server(options.directory);
-    if (const auto port = port_from_environment(server))
-        options.settings.emplace("port", *port);
-    if (options.takes_over_backups)
-        check_can_take_over(server);
-    const std::string mark = server.state_directory() + restored_site_mark;
-    const bool is_restored = os::exists(mark);
-    if (!is_restored && !os::exists(server.secret_file()))
-        take_over_patroni_policy(server, options.settings);
-    options.shows_status = !is_restored && !options.takes_over_backups; // it would ask for the steps that follow
-    const bool waits = create_cluster(options, server);
-    if (!options.keeps_config_local)
-        share_configuration(Steps(options.dry_run), server);
-    if (options.takes_over_backups)
-        Steps(options.dry_run).take("take over the backups that it was restored from", [&] { take_over_backups(server); });
-    else if (is_restored)
-        Steps(options.dry_run).take("turn the restored backups off, because this is a copy", [&] { finish_copy_of_site(server); });
-    if (!options.dry_run)
-        os::remove_tree(mark);
-    set_up_router(Steps(options.dry_run), server, options);
-    if (options.dry_run)
-        return exit_done;
-    if (waits)
-        std::cout << "\nNew settings wait for a restart: \"pg_hactl restart --rolling\".\n";
-    std::cout << "\nNext, on each other host:  "
-              << join_command_for(server.setting("pg_ha.advertise_address").value_or("HOST"), server.setting("port").value_or("5432"))
-              << (options.router_port.value_or(0) == 0 ? "" : " --router-port " + std::to_string(*options.router_port)) << "\n";
-    return exit_done;
 }
 
 Action create_command(CommandLine &line) {

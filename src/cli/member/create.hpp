@@ -17,7 +17,6 @@ struct CreateOptions : SetupOptions {
     bool shows_status = true;
 };
 bool create_cluster(const CreateOptions &options, const LocalServer &server); // true: new settings wait for a restart; throws Failure
-int run_create(CreateOptions options);                                        // throws Failure
 
 // How other members will log in to the first one.
 struct FirstLogin {

@@ -16,7 +16,6 @@
 #include "os/files.hpp"
 #include "own_address.hpp"
 #include "set_aside.hpp"
-#include "unattended.hpp"
 
 #include <cstdlib>
 #include <ctime>
@@ -141,22 +140,17 @@ int prepare_join(const JoinRequest &request) {
                         {"pg_ha.advertise_address", request.address},
                         {"pg_ha.state_directory", server.state_directory()}};
     const auto port = static_cast<std::uint16_t>(number(server.setting("port").value_or("5432")));
-    const auto hosts = parse_peers(request.hosts, port).value_or(std::vector<Endpoint>{});
-    if (hosts.empty())
+    options.seeds = parse_peers(request.hosts, port).value_or(std::vector<Endpoint>{});
+    if (options.seeds.empty())
         refusals.add(Failure("no valid host was given", "List the members in pg_ha.peers, or pass one to ha_join()."));
     refusals.check([&] { options.own_invitation = parse_invitation(text); });
-    const auto check = [&](const Invitation &invitation) {
-        const std::string own = server.setting("pg_ha.replication_conninfo").value_or("");
-        const Endpoint primary = find_cluster(hosts, first_login(own, invitation)).primary;
-        options.host = primary.host;
-        options.port = std::to_string(primary.port);
-        check_join_in_place(server, options, refusals, [&](NewServer &member, const HbaChange &hba) {
-            member.to_write.erase("pg_ha.state_directory"); // it was only to keep the primary's value out
-            write_rejoin_journal(server.state_directory(), journal_of_join(request, invitation, member, hba));
-        });
+    const auto request_clone = [&](NewServer &member, const HbaChange &hba) {
+        member.to_write.erase("pg_ha.state_directory"); // it was only to keep the primary's value out
+        write_rejoin_journal(server.state_directory(),
+                             journal_of_join(request, options.own_invitation.value(), member, hba));
     };
-    if (options.own_invitation && !hosts.empty())
-        refusals.check([&] { check(*options.own_invitation); });
+    if (options.own_invitation && !options.seeds.empty())
+        refusals.check([&] { check_join_in_place(server, options, refusals, request_clone); });
     refusals.raise();
     return exit_done;
 }

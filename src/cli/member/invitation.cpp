@@ -108,15 +108,27 @@ std::string without_remarks(const std::string &output) {
     return begin == std::string::npos ? "" : output.substr(begin, output.find('\n', begin) - begin);
 }
 
+// The login under which members stream from each other.
 Conninfo replication_login(Session &member) {
     return Conninfo(member.ask_verbatim("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo') AS login").text(0, "login"));
 }
 
-// The login under which members stream from each other, as this one finds it.
-Conninfo login_of(Session &member) {
+int run_invite(const LocalServer &server) {
+    Session member(server.conninfo());
+    const auto secret = ask_for_secret(member);
+    if (!secret)
+        throw Failure(server.name() + " is not a member of a cluster",
+                      "If the cluster exists, take the invitation from one of its members. Run \"pg_hactl create\" only for a new cluster.");
     Conninfo login = replication_login(member);
     login.set_server(member.value("SELECT pg_catalog.current_setting('pg_ha.advertise_address')"), member.conninfo().get("port"));
-    return login;
+    // A new member needs the password that the primary accepts, which a delayed standby may not accept yet.
+    if (!other_passwords(server.state_directory()).empty())
+        if (const Answer primary = member.ask("SELECT host, port FROM " + member.required_schema() + "ha_primary()"); primary.get(0, "host"))
+            login.set_server(primary.text(0, "host"), primary.text(0, "port"));
+    Session session = session_with_any_password(login);
+    const std::string role = session.value("SELECT CURRENT_USER");
+    std::cout << to_text({text_of(*secret), role, session.password(), login.get("channel_binding") == "require"}) << "\n";
+    return exit_done;
 }
 
 } // namespace
@@ -179,36 +191,30 @@ Invitation get_invitation(const std::string &file, const std::string &host, cons
     return pasted_invitation(typed_in(host, command));
 }
 
-Invitation ask_for_invitation(Session &member) {
+Invitation ask_for_invitation(const std::string &host, const std::string &port, const std::string &password, bool has_tls) try {
+    Conninfo superuser;
+    superuser.set_server(host, port);
+    superuser.set("password", password);
+    raise_sslmode(superuser, "prefer");
+    ignore_home_directory(superuser);
+    if (has_tls)
+        bind_channel(superuser);
+    Session member(superuser);
     const auto secret = ask_for_secret(member);
     const Conninfo login = replication_login(member);
     if (!secret || login.get("user").empty() || login.get("passfile").empty())
         throw Failure(member.server() + " cannot issue an invitation", "Connect as a superuser to a cluster that \"pg_hactl create\" has set up.");
     const Answer file = member.ask_verbatim("SELECT pg_catalog.pg_read_file($1) AS text", {login.get("passfile")});
     return {text_of(*secret), login.get("user"), password_in(file.text(0, "text")), login.get("channel_binding") == "require"};
-}
-
-int run_invite(const InviteOptions &options) {
-    const LocalServer server = find_local_server(options.directory);
-    Session member(server.conninfo());
-    const auto secret = ask_for_secret(member);
-    if (!secret)
-        throw Failure(server.name() + " is not a member of a cluster",
-                      "If the cluster exists, take the invitation from one of its members. Run \"pg_hactl create\" only for a new cluster.");
-    Conninfo login = login_of(member);
-    // A new member needs the password that the primary accepts, which a delayed standby may not accept yet.
-    if (!other_passwords(server.state_directory()).empty())
-        if (const Answer primary = member.ask("SELECT host, port FROM " + member.required_schema() + "ha_primary()"); primary.get(0, "host"))
-            login.set_server(primary.text(0, "host"), primary.text(0, "port"));
-    Session session = session_with_any_password(login);
-    const std::string role = session.value("SELECT CURRENT_USER");
-    std::cout << to_text({text_of(*secret), role, session.password(), login.get("channel_binding") == "require"}) << "\n";
-    return exit_done;
+} catch (const Failure &failure) {
+    if (!has_tls || !failure.hint().empty())
+        throw;
+    throw Failure(failure.what(), "If the superuser logs in without SCRAM, set POSTGRES_HOST_AUTH_METHOD to its method, such as md5.", failure.status());
 }
 
 Action invite_command(CommandLine &line) {
-    InviteOptions invite;
-    line.option("pgdata,D", "DIRECTORY", invite.directory, local_directory_help);
+    std::string directory;
+    line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
     line.parse({
         .description = "pg_hactl invite prints the invitation that \"pg_hactl join\" needs on another host. Keep it\n"
                        "private: it contains the cluster secret, with which any server can join the cluster.",
@@ -216,8 +222,7 @@ Action invite_command(CommandLine &line) {
         .exit_status = "0 success, 1 this host has no member, 3 the server is unreachable,\n"
                        "4 invalid command line.",
     });
-    invite.directory = absolute_if_given(invite.directory);
-    return [invite] { return run_invite(invite); };
+    return [directory = absolute_if_given(directory)] { return run_invite(find_local_server(directory)); };
 }
 
 } // namespace pg_ha::cli

@@ -5,8 +5,6 @@
 // typed in where nobody can see it.  So it stands in no list of processes, no log and no history.
 #pragma once
 
-#include "client/session.hpp"
-
 #include <string>
 
 namespace pg_ha::cli {
@@ -27,11 +25,7 @@ bool may_be_cut_off(const Invitation &invitation);
 // file: "-" is standard input; empty: ask `host` through ssh, or else whoever sits at the terminal.  Throws Failure.
 Invitation get_invitation(const std::string &file, const std::string &host, const std::string &port);
 
-Invitation ask_for_invitation(Session &member); // as a superuser; throws Failure
-
-struct InviteOptions {
-    std::string directory; // of a member on this host; empty: Debian's
-};
-int run_invite(const InviteOptions &options); // throws Failure
+// Logs in to a member as the superuser, with channel binding if that login `has_tls`.  Throws Failure.
+Invitation ask_for_invitation(const std::string &host, const std::string &port, const std::string &password, bool has_tls);
 
 } // namespace pg_ha::cli

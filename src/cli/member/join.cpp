@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
+//
+// Read from the end: run_join() chooses between start_member() and add_member(), which has the order of events. The
+// sections before it are its phases.
 #include "join.hpp"
 
 #include "cli/backup/probe.hpp"
@@ -61,15 +64,12 @@ struct Join {
     HbaRules clients{}; // of the source, if it has a cluster-wide configuration
     Refusals refusals{};
     std::optional<CheckedHost> host{}; // unless it is refused
-    bool has_clients = false;          // it is a standby that runs
-
-    // Only with --unattended.
-    std::vector<MemberInfo> members{};
-
-    bool in_place = false; // for ha_join()
+    bool in_place = false;             // for ha_join()
 
     bool configured() const { return keeps_data || in_place || !server.debian.empty(); }
 };
+
+// ---- the plan: what the new member gets from the source, and what it keeps ----
 
 // A standby must not have less than its primary.
 void take_over_limits(Settings &settings, const ReadSetting &present, Session &source) {
@@ -148,7 +148,8 @@ Settings own_settings(const LocalServer &server) {
     return own;
 }
 
-CloneOptions clone_options(const Join &join) {
+// `members` are known only with --unattended, which may choose another name.
+CloneOptions clone_options(const Join &join, const std::vector<MemberInfo> &members) {
     const LocalServer &server = join.server;
     CloneOptions clone;
     static_cast<CopyOptions &>(clone) = join.options;
@@ -169,10 +170,34 @@ CloneOptions clone_options(const Join &join) {
     clone.settings.merge(own);
     std::string &name = clone.settings["pg_ha.node_name"];
     const auto peer_port = static_cast<std::uint16_t>(number(overlay(clone.settings, present)("pg_ha.port").value_or("7432")));
-    if (const std::string free = free_name(name, {clone.settings["pg_ha.advertise_address"], peer_port}, join.members); free != name)
+    if (const std::string free = free_name(name, {clone.settings["pg_ha.advertise_address"], peer_port}, members); free != name)
         std::cout << "this server joins as \"" << free << "\", because an unreachable member at another address is called \"" << std::exchange(name, free) << "\"\n";
     return clone;
 }
+
+void complete_settings(Join &join, NewServer &server) {
+    Settings &settings = join.clone.settings;
+    const ReadSetting planned = settings_of(server);
+    Session &source = *server.source.session;
+    const std::string libraries = "shared_preload_libraries";
+    if ((join.configured() || settings.contains(libraries)) && !server.settings.cluster_wide().contains(libraries))
+        take_over_libraries(join, source);
+    take_over_limits(settings, planned, source);
+    take_over_http_port(join, planned, source);
+    if (join.configured())
+        join.refusals.check([&] { check_wider_listening(planned); });
+    if (join.configured() || join.aside)
+        for (const auto &[name, value] : common_settings(planned))
+            if (!join.options.settings.contains(name) && std::ranges::count(recovery_parameter_names, name) == 0) // limits must stay equal
+                settings[name] = value;
+}
+
+void plan_set_aside(Join &join) {
+    if (os::exists(join.server.directory + "/PG_VERSION") && !was_cloned(join.server) && !join.keeps_data)
+        join.aside.emplace(join.server.directory, join.options.wal_directory);
+}
+
+// ---- the checks, which write nothing ----
 
 void check_ports(const std::vector<MemberInfo> &members, Refusals &refusals) {
     for (const MemberInfo &member : members)
@@ -197,9 +222,32 @@ void check_secret(const Join &join, NewServer &server) {
     }
 }
 
+Invitation invitation_for(const JoinOptions &options) {
+    if (options.own_invitation)
+        return *options.own_invitation;
+    const std::string port = std::to_string(options.member.port);
+    if (options.superuser_password.empty())
+        return get_invitation(options.invitation, options.member.host, port);
+    return ask_for_invitation(options.member.host, port, options.superuser_password, options.superuser_has_tls);
+}
+
+// For the connections before the cluster's pg_ha.replication_conninfo is known. `own` is this server's.
+Conninfo first_login(const std::string &own, const Invitation &invitation) {
+    Conninfo login = login_of_new_member(own, "", invitation.role, "");
+    login.set("password", invitation.password);
+    if (invitation.has_tls)
+        bind_channel(login);
+    return login;
+}
+
+FoundCluster find_invited_cluster(const LocalServer &server, const JoinOptions &options, const Invitation &invitation) {
+    const std::string own = overlay(options.settings, settings_of(server))("pg_ha.replication_conninfo").value_or("");
+    return find_cluster(options.seeds, first_login(own, invitation));
+}
+
 // To the member that was named, with all the TLS options of the members' own connections.
 Conninfo invited_login(const Join &join, Conninfo login) {
-    login.set_server(join.options.host, join.options.port);
+    login.set_server(join.options.member.host, std::to_string(join.options.member.port));
     login.set("password", join.invitation.password);
     login.remove("dbname");
     return login;
@@ -215,23 +263,6 @@ std::string cluster_conninfo(const Conninfo &login) {
         throw Failure(failure.what(), "The invitation is for another cluster, or the password has changed since. \"pg_hactl invite\" on that host prints a new one.",
                       failure.status());
     }
-}
-
-void complete_settings(Join &join, NewServer &server) {
-    Settings &settings = join.clone.settings;
-    const ReadSetting planned = settings_of(server);
-    Session &source = *server.source.session;
-    const std::string libraries = "shared_preload_libraries";
-    if ((join.configured() || settings.contains(libraries)) && !server.settings.cluster_wide().contains(libraries))
-        take_over_libraries(join, source);
-    take_over_limits(settings, planned, source);
-    take_over_http_port(join, planned, source);
-    if (join.configured())
-        join.refusals.check([&] { check_wider_listening(planned); });
-    if (join.configured() || join.aside)
-        for (const auto &[name, value] : common_settings(planned))
-            if (!join.options.settings.contains(name) && std::ranges::count(recovery_parameter_names, name) == 0) // limits must stay equal
-                settings[name] = value;
 }
 
 // TLS files and pg_hba.conf are often in the data directory, where the source's files will replace them.
@@ -319,6 +350,14 @@ void check_is_empty(const LocalServer &server) {
                       "If the data is not needed, stop the server, move \"" + server.directory + "\" away, and run the same command again.");
 }
 
+void check_restart(Join &join, const Settings &planned) {
+    const Purpose purpose = join.keeps_data ? Purpose::join_standby : join.configured() ? Purpose::join_with_files
+                                                                                        : Purpose::join_with_copy;
+    join.refusals.check([&] { join.host.emplace(join.server, purpose, PlannedStart{planned}); });
+}
+
+// ---- the changes, each with its undo ----
+
 void set_empty_server_aside(const Steps &steps, const Join &join, Undo &undo) {
     const LocalServer &server = join.server;
     if (is_running(server))
@@ -341,7 +380,7 @@ void write_files_and_data(const Steps &steps, const Join &join, Undo &undo) {
         write_password(join.password_file, join.invitation.role, join.invitation.password);
     });
     take_hba_change(steps, join.hba, undo);
-    std::string what = join.keeps_data ? "install the cluster's secret" : "copy the data from " + join.options.host;
+    std::string what = join.keeps_data ? "install the cluster's secret" : "copy the data from " + join.options.member.host;
     if (join.clone.prefers_backup)
         what += ", or from a backup";
     if (!join.clone.wal_directory.empty())
@@ -356,46 +395,7 @@ void write_files_and_data(const Steps &steps, const Join &join, Undo &undo) {
     });
 }
 
-void plan_set_aside(Join &join) {
-    if (os::exists(join.server.directory + "/PG_VERSION") && !was_cloned(join.server) && !join.keeps_data)
-        join.aside.emplace(join.server.directory, join.options.wal_directory);
-}
-
-void check_restart(Join &join, const Settings &planned) {
-    const Purpose purpose = join.keeps_data ? Purpose::join_standby : join.configured() ? Purpose::join_with_files
-                                                                                        : Purpose::join_with_copy;
-    join.refusals.check([&] { join.host.emplace(join.server, purpose, PlannedStart{planned}); });
-}
-
-FormerSlots make_member(const Steps &steps, Join &join, Undo &undo) {
-    if (!join.server.debian.empty() && !join.server.exists()) {
-        check_restart(join, join.options.settings);
-        join.refusals.raise();
-        take_new_server(steps, join.server, undo);
-        plan_set_aside(join);
-    }
-    join.clone = clone_options(join);
-    join.refusals.check([&] { check(join); });
-    check_restart(join, join.clone.settings);
-    join.has_clients = join.keeps_data && is_running(join.server);
-    if (join.has_clients && !steps.only_say())
-        ask_for_restart(join.server, "is a standby", join.options.restart, join.refusals);
-    join.refusals.raise();
-    FormerSlots slots = join.keeps_data ? former_slots(join.server) : FormerSlots{};
-    if (join.aside)
-        set_empty_server_aside(steps, join, undo);
-    if (!join.has_clients) {
-        write_files_and_data(steps, join, undo);
-        return slots;
-    }
-    const auto work = [&] {
-        write_files_and_data(steps, join, undo);
-        steps.take("start " + join.server.name());
-    };
-    steps.take("stop " + join.server.name() + ", a standby, which keeps its data");
-    stop_server(*join.host, NoLock::no_cluster, {work, [&] { return undo.revert(); }, true, steps.only_say()});
-    return slots;
-}
+// ---- the start ----
 
 // This server streams or is the primary by now, and votes unless the number of voters would be even.
 bool has_joined(const Answer &cluster, const Answer &members) {
@@ -419,6 +419,23 @@ bool has_joined_beside_lost_member(const Answer &members) {
     return follows && is_one_lost;
 }
 
+void start_and_wait(const LocalServer &server) {
+    start_server(server);
+    if (!is_running(server)) // systemd does not start a unit that is active
+        throw Failure("another server runs in place of " + server.name(), "Stop it, and run the same command again.");
+    using Clock = std::chrono::steady_clock;
+    static constexpr auto links_come_up = std::chrono::seconds(3); // until then, every member may seem lost
+    auto lost_since = Clock::time_point::max();
+    wait_and_show(server, "the server was cloned and started, but has not joined", [&lost_since](const Answer &cluster, const Answer &members) {
+        lost_since = has_joined_beside_lost_member(members) ? std::min(lost_since, Clock::now()) : Clock::time_point::max();
+        return has_joined(cluster, members) || lost_since < Clock::now() - links_come_up;
+    });
+    connect_to_own_address(server);
+    warn_of_unusable_repository(login_to_watch(server));
+}
+
+// ---- a server that is a member already ----
+
 // A member, or a clone that nobody has started yet.
 bool done_before(const LocalServer &server) {
     if (!is_running(server))
@@ -435,43 +452,6 @@ bool done_before(const LocalServer &server) {
                       "Run \"pg_hactl create\" only on the first host. If this server is not needed, stop it, move \"" + server.directory +
                           "\" and \"" + server.state_directory() + "\" away, and run the same command again.");
     return true;
-}
-
-Invitation invitation_for(const JoinOptions &options) {
-    if (options.own_invitation)
-        return *options.own_invitation;
-    if (options.superuser_password.empty())
-        return get_invitation(options.invitation, options.host, options.port);
-    Conninfo superuser;
-    superuser.set_server(options.host, options.port);
-    superuser.set("password", options.superuser_password);
-    raise_sslmode(superuser, "prefer");
-    ignore_home_directory(superuser);
-    if (options.superuser_has_tls)
-        bind_channel(superuser);
-    try {
-        Session member(superuser);
-        return ask_for_invitation(member);
-    } catch (const Failure &failure) {
-        if (!options.superuser_has_tls || !failure.hint().empty())
-            throw;
-        throw Failure(failure.what(), "If the superuser logs in without SCRAM, set POSTGRES_HOST_AUTH_METHOD to its method, such as md5.", failure.status());
-    }
-}
-
-void start_and_wait(const LocalServer &server) {
-    start_server(server);
-    if (!is_running(server)) // systemd does not start a unit that is active
-        throw Failure("another server runs in place of " + server.name(), "Stop it, and run the same command again.");
-    using Clock = std::chrono::steady_clock;
-    static constexpr auto links_come_up = std::chrono::seconds(3); // until then, every member may seem lost
-    auto lost_since = Clock::time_point::max();
-    wait_and_show(server, "the server was cloned and started, but has not joined", [&lost_since](const Answer &cluster, const Answer &members) {
-        lost_since = has_joined_beside_lost_member(members) ? std::min(lost_since, Clock::now()) : Clock::time_point::max();
-        return has_joined(cluster, members) || lost_since < Clock::now() - links_come_up;
-    });
-    connect_to_own_address(server);
-    warn_of_unusable_repository(login_to_watch(server));
 }
 
 // A template may have replaced pg_hba.conf.  Lines that admit the role in another way are left alone.
@@ -503,10 +483,11 @@ void start_member(const LocalServer &server, const JoinOptions &options) {
     set_up_router(steps, server, options);
 }
 
+// ---- the order of events for a new member ----
+
 void add_member(const LocalServer &server, const JoinOptions &options, const std::vector<MemberInfo> &members) {
     const Steps steps(options.dry_run);
     Join join{server, options, is_plain_standby(server), {}};
-    join.members = members;
     join.refusals.check([&] { check_is_empty(server); });
     try {
         plan_set_aside(join);
@@ -517,43 +498,71 @@ void add_member(const LocalServer &server, const JoinOptions &options, const std
         join.refusals.add(failure);
         join.refusals.raise();
     }
+
+    bool has_clients = false; // it is a standby that runs
     FormerSlots slots;
     Undo undo;
-    undo.on_failure_of([&] { slots = make_member(steps, join, undo); });
+    undo.on_failure_of([&] {
+        // The copy does not bring Debian's configuration files, and the plan needs them.
+        if (!server.debian.empty() && !server.exists()) {
+            check_restart(join, options.settings);
+            join.refusals.raise();
+            take_new_server(steps, server, undo);
+            plan_set_aside(join);
+        }
+        join.clone = clone_options(join, members);
+        join.refusals.check([&] { check(join); });
+        check_restart(join, join.clone.settings);
+        has_clients = join.keeps_data && is_running(server);
+        if (has_clients && !options.dry_run)
+            ask_for_restart(server, "is a standby", options.restart, join.refusals);
+        join.refusals.raise();
+
+        // All checks have passed.
+        if (join.keeps_data)
+            slots = former_slots(server);
+        if (join.aside)
+            set_empty_server_aside(steps, join, undo);
+        if (!has_clients)
+            return write_files_and_data(steps, join, undo);
+        const auto work = [&] {
+            write_files_and_data(steps, join, undo);
+            steps.take("start " + server.name());
+        };
+        steps.take("stop " + server.name() + ", a standby, which keeps its data");
+        stop_server(*join.host, NoLock::no_cluster, {work, [&] { return undo.revert(); }, true, options.dry_run});
+    });
+
+    // Nothing is undone from here on. A repeated command continues with start_member().
     see_to_unit(steps, server);
     if (!options.caller_starts)
-        steps.take(join.has_clients ? "wait until it has joined" : "start " + server.name(), [&] { start_and_wait(server); });
-    if (!options.dry_run && !options.caller_starts)
-        clear_former_slots(server, slots, false);
-    if (!join.clients.empty() && !options.caller_starts && !options.dry_run) {
-        Session here(login_to_watch(server));
-        wait_for_shared_configuration(here);
-        warn_of_missing_tcp_rules(server, join.clients, options.host);
-    }
+        steps.take(has_clients ? "wait until it has joined" : "start " + server.name(), [&] {
+            start_and_wait(server);
+            clear_former_slots(server, slots, false);
+            if (join.clients.empty())
+                return;
+            Session here(login_to_watch(server));
+            wait_for_shared_configuration(here);
+            warn_of_missing_tcp_rules(server, join.clients, options.member.host);
+        });
     set_up_router(steps, server, options);
 }
 
-JoinOptions with_host(JoinOptions options, const Endpoint &host) {
-    options.host = host.host;
-    options.port = std::to_string(host.port);
-    return options;
-}
+// ---- the choice of the member to join through ----
 
 // A reinstalled host may find its own name in a command that was written for the first installation.
-JoinOptions with_reachable_seed(const LocalServer &server, const JoinOptions &options) {
+Endpoint reachable_seed(const LocalServer &server, const JoinOptions &options) {
     std::vector<Endpoint> seeds = options.seeds;
-    if (server.exists() && !seeds.empty()) {
+    if (server.exists()) {
         const auto port = number(overlay(options.settings, settings_of(server))("port").value_or("5432"));
         std::erase_if(seeds, [port](const Endpoint &seed) { return seed.port == port && is_this_host(seed.host); });
         if (seeds.empty())
             throw Failure(address_text(options.seeds.front()) + " is this server, which cannot join itself",
                           "Name another member of the cluster. Do not run \"pg_hactl create\" here if the cluster exists.");
     }
-    if (seeds.empty())
-        return options;
     const auto is_reachable = [&seeds](const Endpoint &seed) { return seeds.size() == 1 || why_unreachable(seed).empty(); };
     const auto found = std::ranges::find_if(seeds, is_reachable);
-    return with_host(options, found == seeds.end() ? seeds.front() : *found);
+    return found == seeds.end() ? seeds.front() : *found;
 }
 
 // A member needs no invitation, so the file may be deleted, or a failed download may have emptied it.
@@ -576,16 +585,14 @@ bool is_member_at_boot(const LocalServer &server, const JoinOptions &options) {
     return os::exists(server.directory + "/standby.signal") || os::exists(server.directory + "/pg_ha.echo");
 }
 
-void attempt_unattended(const LocalServer &server, const JoinOptions &options) {
+void attempt_unattended(const LocalServer &server, JoinOptions options) {
     if (is_member_at_boot(server, options))
         return start_member(server, options);
-    const Invitation invitation = invitation_for(options); // at each attempt, since a rotation may renew the file
-    const std::string own = overlay(options.settings, settings_of(server))("pg_ha.replication_conninfo").value_or("");
-    const FoundCluster found = find_cluster(options.seeds, first_login(own, invitation));
-    JoinOptions at_primary = with_host(options, found.primary);
-    at_primary.own_invitation = invitation;
-    at_primary.restart = true;
-    add_member(server, at_primary, found.members);
+    options.own_invitation = invitation_for(options); // at each attempt, since a rotation may renew the file
+    const FoundCluster found = find_invited_cluster(server, options, *options.own_invitation);
+    options.member = found.primary;
+    options.restart = true;
+    add_member(server, options, found.members);
 }
 
 void join_unattended(const LocalServer &server, const JoinOptions &options) {
@@ -600,20 +607,13 @@ void join_unattended(const LocalServer &server, const JoinOptions &options) {
 
 } // namespace
 
-Conninfo first_login(const std::string &own, const Invitation &invitation) {
-    Conninfo login = login_of_new_member(own, "", invitation.role, "");
-    login.set("password", invitation.password);
-    if (invitation.has_tls)
-        bind_channel(login);
-    return login;
-}
-
-void check_join_in_place(const LocalServer &server, const JoinOptions &options, const Refusals &earlier,
+void check_join_in_place(const LocalServer &server, JoinOptions options, const Refusals &earlier,
                          const std::function<void(NewServer &, const HbaChange &)> &then) {
+    options.member = find_invited_cluster(server, options, options.own_invitation.value()).primary;
     Join join{server, options, false, {}, options.own_invitation.value()};
     join.in_place = true;
     join.refusals = earlier;
-    join.clone = clone_options(join);
+    join.clone = clone_options(join, {});
     if (const std::string mount_point = find_inner_mount_point(server.directory); !mount_point.empty())
         join.refusals.add(Failure("\"" + mount_point + "\" is a file system of its own", "Mount it elsewhere, and put a symbolic link in its place."));
     std::optional<NewServer> member;
@@ -623,8 +623,7 @@ void check_join_in_place(const LocalServer &server, const JoinOptions &options, 
     then(*member, join.hba);
 }
 
-int run_join(JoinOptions options) {
-    const LocalServer server = find_local_server(options.directory);
+int run_join(const LocalServer &server, JoinOptions options) {
     check_privileges(server); // most other checks would fail for the same reason
     if (options.unattended)   // no later attempt would pass it
         check_has_no_other_manager(server);
@@ -634,12 +633,15 @@ int run_join(JoinOptions options) {
         options.settings.emplace("port", *port);
     if (is_plain_standby(server) && !os::exists(server.secret_file()))
         take_over_patroni_policy(server, options.settings);
-    if (options.unattended)
+    if (options.unattended) {
         join_unattended(server, options);
-    else if (done_before(server))
+    } else if (done_before(server)) {
         start_member(server, options);
-    else
-        add_member(server, with_reachable_seed(server, options), {});
+    } else {
+        if (!options.seeds.empty())
+            options.member = reachable_seed(server, options);
+        add_member(server, options, {});
+    }
     return exit_done;
 }
 
@@ -672,15 +674,13 @@ JoinOptions parse_join(CommandLine &line) {
     if (join.invitation != "-")
         join.invitation = absolute_if_given(join.invitation);
     join.seeds = *place;
-    join.host = place->front().host;
-    join.port = std::to_string(place->front().port);
     setup.fill(line, join);
     copy.fill(line, join);
     return join;
 }
 
 Action join_command(CommandLine &line) {
-    return [options = parse_join(line)] { return run_join(options); };
+    return [options = parse_join(line)] { return run_join(find_local_server(options.directory), options); };
 }
 
 } // namespace pg_ha::cli

@@ -16,27 +16,24 @@
 namespace pg_ha::cli {
 
 struct JoinOptions : SetupOptions, CopyOptions {
-    std::string host, port;                   // of any member
+    Endpoint member;                          // any, at its PostgreSQL port
     std::string invitation;                   // a file; "-": standard input; empty: by ssh, or typed in
     std::string superuser_password;           // with it the member itself is asked for the invitation
     bool superuser_has_tls = false;           // that login must bind the channel
     std::optional<Invitation> own_invitation; // of a member that joins again
     bool caller_starts = false;               // the server, when it is ready
 
-    // All hosts of the command line. One of them, or the primary that they name, becomes `host`.
+    // All hosts of the command line. One of them, or the primary that they name, becomes `member`.
     std::vector<Endpoint> seeds;
 
     bool unattended = false;
     unsigned timeout = 3600; // seconds for which an unattended join tries again; 0: no limit
 };
-int run_join(JoinOptions options); // throws Failure
+int run_join(const LocalServer &server, JoinOptions options); // throws Failure
 
-// For the connections before the cluster's pg_ha.replication_conninfo is known. `own` is this server's.
-Conninfo first_login(const std::string &own, const Invitation &invitation);
-
-// For ha_join(): runs the checks of a join that keeps the server's configuration files. Throws Failure with these and
-// the `earlier` refusals, or calls `then`.
-void check_join_in_place(const LocalServer &server, const JoinOptions &options, const Refusals &earlier,
+// For ha_join(): finds the primary, and runs the checks of a join that keeps the server's configuration files. Throws
+// Failure with these and the `earlier` refusals, or calls `then`.
+void check_join_in_place(const LocalServer &server, JoinOptions options, const Refusals &earlier,
                          const std::function<void(NewServer &, const HbaChange &)> &then);
 
 JoinOptions parse_join(CommandLine &line);

@@ -301,16 +301,14 @@ bool has_lost_settings(const HostMember &member) {
            (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name());
 }
 
-int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOptions &options) {
+int join_again(const HostMember &member, ReachedPrimary &primary, const Consent &consent) {
     const LocalServer &server = member.server;
-    const Consent &consent = options.consent;
     const std::optional<PasswordFile> password = read_password_file(member.state_directory);
     if (!password)
         throw Failure("the settings of " + member.name() + " are lost, and pg_hactl has no password for the copy",
                       "Clone the server with \"pg_hactl clone\", as when you added it.");
     const CheckedHost host = check_host_for_reinit(server);
     JoinOptions join;
-    join.directory = options.directory;
     join.settings = remembered_settings(member, primary);
     join.own_invitation = {text_of(member.credentials().secret), password->role, password->passwords.front()};
     std::optional<SetAside> rest;
@@ -327,14 +325,14 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
     consent.require("Re-clone " + member.name() + "?");
     const Steps steps(consent.dry_run);
     const auto make_room = [&](ReachedPrimary &source) {
-        join.host = source.session.conninfo().get("host");
-        join.port = source.session.conninfo().get("port");
+        const Conninfo &there = source.session.conninfo();
+        join.member = {there.get("host"), static_cast<std::uint16_t>(number(there.get("port")))};
         steps.take("wait until the cluster has noticed the stop", [&] { await_unreachable(member, source); });
         if (rest)
             steps.take("move what is left of the data directory to " + rest->place(), [&] { rest->move(); });
     };
     stop_if_spare(host, member, steps, make_room, [] { return false; });
-    steps.take("join the cluster", [&] { run_join(join); });
+    steps.take("join the cluster", [&] { run_join(server, join); });
     return exit_done;
 }
 
@@ -375,7 +373,7 @@ int run_reinit(const ReinitOptions &options) {
     if (!resumes)
         check_own_wal(*member, mark, history_of(*member, primary), primary.name);
     if (has_lost_settings(*member))
-        return join_again(*member, primary, options);
+        return join_again(*member, primary, options.consent);
 
     if (!resumes && is_marked_as_damaged(primary.session))
         throw Failure(primary.name + " has damaged data, and " + member->name() + " may have the only intact copy",

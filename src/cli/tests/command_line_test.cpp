@@ -130,8 +130,8 @@ TEST(Options, Clone) {
 TEST(Options, JoinCopiesAsCloneDoes) {
     CommandLine line("join", words_of("db1:5433 --source db2 --rate 10M --tablespace-mapping=/a=/b --waldir /wal/"));
     const JoinOptions join = parse_join(line);
-    EXPECT_EQ((std::vector{join.host, join.port, join.source, join.rate, join.wal_directory}),
-              words_of("db1 5433 db2 10M /wal"));
+    EXPECT_EQ(join.seeds, (std::vector<Endpoint>{{"db1", 5433}}));
+    EXPECT_EQ((std::vector{join.source, join.rate, join.wal_directory}), words_of("db2 10M /wal"));
     EXPECT_EQ(join.mapping, (Settings{{"/a", "/b"}}));
 }
 
