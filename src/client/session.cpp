@@ -328,10 +328,7 @@ std::string Session::password() const { return ::PQpass(connection_.get()); }
 
 int Session::version() const { return ::PQserverVersion(connection_.get()); }
 
-bool Session::is_primary() const {
-    const char *standby = ::PQparameterStatus(connection_.get(), "in_hot_standby");
-    return standby && std::string_view(standby) == "off";
-}
+bool Session::is_primary() const { return reported("in_hot_standby") == "off"; }
 
 const void *Session::tls_connection() const { return ::PQsslStruct(connection_.get(), "OpenSSL"); }
 

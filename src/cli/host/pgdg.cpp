@@ -14,8 +14,6 @@ unsigned pgdg_major(const Installation &installation) {
     return is_pgdg ? static_cast<unsigned>(std::stoi(parts[1])) : 0;
 }
 
-Installation pgdg_installation(unsigned major) { return {"/usr/pgsql-" + std::to_string(major) + "/bin"}; }
-
 std::string pgdg_unit(unsigned major) { return "postgresql-" + std::to_string(major); }
 
 std::string pgdg_directory(unsigned major) {
@@ -25,7 +23,7 @@ std::string pgdg_directory(unsigned major) {
     const std::string properties = "\n" + ran.output;
     const auto has = [&properties](const std::string &text) { return properties.find(text) != std::string::npos; };
     const auto runs = [&](const char *name) {
-        return has("argv[]=" + pgdg_installation(major).program(name) + " -D ${PGDATA} ");
+        return has("argv[]=/usr/pgsql-" + std::to_string(major) + "/bin/" + name + " -D ${PGDATA} ");
     };
     const bool is_as_packaged =
         (runs("postgres") || runs("postmaster")) && has("\nUser=postgres\n") && !has("\nEnvironmentFiles=/");

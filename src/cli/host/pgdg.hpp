@@ -11,7 +11,6 @@ namespace pg_ha::cli {
 // The major version of one of PGDG's installations, or 0 for any other.
 unsigned pgdg_major(const Installation &installation);
 
-Installation pgdg_installation(unsigned major);
 std::string pgdg_unit(unsigned major);
 
 // The data directory of that version's unit. It is empty if systemd has no such unit, or if the administrator has

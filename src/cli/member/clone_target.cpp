@@ -4,7 +4,6 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "member/replacement.hpp"
-#include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "member/wal_files.hpp"
 
@@ -31,6 +30,8 @@ void check_lost_and_found(const std::string &directory) {
         throw Failure("\"" + lost + "\" is not readable: base backups of the new server would fail",
                       "Name a directory inside that file system, or remove lost+found.");
 }
+
+bool has_clone_marker(const std::string &directory) { return os::exists(directory + "/pg_hactl.clone"); }
 
 CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory)), marker_(directory_ + "/pg_hactl.clone") {
     if (const std::string parent = directory_.substr(0, std::max<std::size_t>(directory_.rfind('/'), 1)); !os::exists(parent))
@@ -60,11 +61,6 @@ CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory
                           ? "If it was restored from a backup, adopt it with --restored. Otherwise remove it yourself, if "
                             "it is not needed, or name another directory."
                           : "Name another directory, or empty it yourself.");
-}
-
-CloneTarget::~CloneTarget() {
-    if (fd_ >= 0)
-        ::close(fd_);
 }
 
 // A last line that was cut off was not acted on yet.
@@ -99,17 +95,17 @@ void CloneTarget::check_place(const std::string &place, const std::string &what,
 
 void CloneTarget::lock() {
     // Our children inherit it: the lock is free when the last of them is gone.
-    fd_ = ::open(marker_.c_str(), O_RDWR | O_CREAT | O_APPEND, 0600);
-    if (fd_ < 0)
+    fd_.emplace(::open(marker_.c_str(), O_RDWR | O_CREAT | O_APPEND, 0600));
+    if (fd_->get() < 0)
         fail("open", marker_);
-    const auto is_locked = [this] { return try_lock(fd_, LOCK_EX, marker_); };
+    const auto is_locked = [this] { return try_lock(fd_->get(), LOCK_EX, marker_); };
     if (!is_locked())
         std::cerr << "waiting for another clone into this directory to end\n";
     if (!poll_until(clone_lock_timeout, is_locked))
         throw Failure("another pg_hactl clone is running in \"" + directory_ + "\"");
     // Whoever held it may have removed the file, and then it is not the marker any more.
     struct stat ours, there;
-    if (::fstat(fd_, &ours) != 0 || ::stat(marker_.c_str(), &there) != 0 || ours.st_ino != there.st_ino)
+    if (::fstat(fd_->get(), &ours) != 0 || ::stat(marker_.c_str(), &there) != 0 || ours.st_ino != there.st_ino)
         throw Failure("another pg_hactl clone in \"" + directory_ + "\" has just ended");
 }
 
@@ -123,7 +119,7 @@ void CloneTarget::check_nothing_else() const {
 
 void CloneTarget::note(const std::string &line) {
     const std::string text = line + "\n";
-    if (::write(fd_, text.data(), text.size()) != static_cast<ssize_t>(text.size()) || ::fsync(fd_) != 0)
+    if (::write(fd_->get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) || ::fsync(fd_->get()) != 0)
         fail("write", marker_);
 }
 
@@ -158,10 +154,10 @@ void CloneTarget::begin(const std::vector<std::string> &places) {
     } else if (::chmod(directory_.c_str(), 0700) != 0) {
         fail("change the mode of", directory_);
     }
-    if (fd_ < 0)
+    if (!fd_)
         lock();
     check_nothing_else();
-    if (::ftruncate(fd_, 0) != 0)
+    if (::ftruncate(fd_->get(), 0) != 0)
         fail("write", marker_);
     note("Made by pg_hactl clone, which has not finished: run it again, or remove this directory.");
     if (directory_made_)

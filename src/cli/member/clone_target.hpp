@@ -8,7 +8,10 @@
 // The marker is locked, also by the programs that we started, as long as one of them lives.
 #pragma once
 
+#include "os/descriptor.hpp"
+
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,13 +20,13 @@ namespace pg_ha::cli {
 // Throws Failure if the directory has a lost+found that the server cannot read.
 void check_lost_and_found(const std::string &directory);
 
+// A clone or join has begun in this directory, and has not tidied up.
+bool has_clone_marker(const std::string &directory);
+
 class CloneTarget {
 public:
     // Throws Failure if the directory cannot be ours: neither missing, nor empty, nor left unfinished by us.
     explicit CloneTarget(std::string directory);
-    ~CloneTarget();
-    CloneTarget(const CloneTarget &) = delete;
-    CloneTarget &operator=(const CloneTarget &) = delete;
 
     bool unfinished() const { return unfinished_; } // an interrupted run left something here
     bool complete() const { return complete_; }     // ... which is a whole clone
@@ -47,7 +50,7 @@ private:
     void remove_from(const std::string &place, bool made_by_us);
 
     std::string directory_, marker_;
-    int fd_ = -1;
+    std::optional<Fd> fd_; // of the marker, once it is locked
     bool unfinished_ = false, complete_ = false, directory_made_ = false;
     std::vector<std::string> moved_;
     std::map<std::string, bool> places_; // and whether the directory was made by us

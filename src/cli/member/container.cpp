@@ -6,6 +6,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/wait.hpp"
+#include "clone_target.hpp"
 #include "container_arguments.hpp"
 #include "container_restore.hpp"
 #include "container_volume.hpp"
@@ -145,7 +146,7 @@ void check_settings(const LocalServer &server, const Settings &settings, bool me
 
 // With its secret, or with a setting that says where that is.
 bool was_member(const LocalServer &server) {
-    return os::exists(server.directory + "/PG_VERSION") && !os::exists(server.directory + "/pg_hactl.clone") &&
+    return os::exists(server.directory + "/PG_VERSION") && !has_clone_marker(server.directory) &&
            (os::exists(server.state_directory() + "/secret") || !server.setting("pg_ha.secret_file").value_or("").empty());
 }
 

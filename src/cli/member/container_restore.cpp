@@ -26,12 +26,11 @@ constexpr const char *restore_variable = "PG_HA_RESTORE_TO (Helm: backups.restor
 
 // The file is read at each attempt, because a rolling update never reaches the first pod while the others wait.
 std::vector<std::string> read_restore_request() {
-    const char *file = std::getenv("PG_HA_RESTORE_TO_FILE");
-    const char *value = std::getenv("PG_HA_RESTORE_TO");
+    const std::string file = environment("PG_HA_RESTORE_TO_FILE");
     try {
-        if (file != nullptr && *file != '\0')
+        if (!file.empty())
             return parse_restore_request(os::read_limited(file, restore_request_bytes_max));
-        return parse_restore_request(value != nullptr ? value : "");
+        return parse_restore_request(environment("PG_HA_RESTORE_TO"));
     } catch (const std::runtime_error &error) {
         throw Failure(std::string("could not read the time to restore: ") + error.what(),
                       "Check PG_HA_RESTORE_TO and PG_HA_RESTORE_TO_FILE.");

@@ -75,7 +75,7 @@ struct Plan : FirstLogin {
 
 // Names those in postgresql.auto.conf.  Elsewhere they are the administrator's.
 std::string old_targets(const LocalServer &server) {
-    const std::set<std::string> written = settings_in(os::read_text(settings_file(server)));
+    const Settings written = values_in(os::read_text(settings_file(server)));
     std::string names;
     for (const std::string &name : recovery_targets)
         if (written.contains(name))
@@ -309,14 +309,6 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
     return member && running && plan.changes();
 }
 
-// Such a member may have to rewind, and closes its ports for that at any moment.
-bool is_standby_without_stream(const Answer &members) {
-    for (std::size_t row = 0; row < members.rows(); row++)
-        if (members.is_true(row, "is_self"))
-            return !members.is_true(row, "is_primary") && !members.is_true(row, "streaming");
-    return false;
-}
-
 // A site's own role, certificates and networks can only be tried now.
 void warn_of_members_login(const LocalServer &server) {
     try {
@@ -390,7 +382,7 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
         return waits;
     bool may_rejoin = false;
     const auto has_primary = [&may_rejoin](const Answer &cluster, const Answer &members) {
-        may_rejoin = is_standby_without_stream(members);
+        may_rejoin = is_standby_without_stream(members); // it may have to rewind, and closes its ports for that at any moment
         return cluster.get(0, "primary_name") && cluster.is_true(0, "quorum");
     };
     if (options.shows_status)

@@ -157,32 +157,29 @@ int prepare_join(const JoinRequest &request) {
 
 // ---- ha_set_replication_tls() ----
 
+void log_in_to(const Member &server, Conninfo login) {
+    login.set_server(server.postgres.host, std::to_string(server.postgres.port));
+    session_with_any_password(login);
+    session_with_any_password(login, Session::Kind::replication);
+}
+
 // The other members may still be loading their certificates.
-void check_logs_in(const HostMember &self, Conninfo login) {
+void check_logs_in(const HostMember &self, const Conninfo &login) {
     for (const Member &other : self.members()) {
-        login.set_server(other.postgres.host, std::to_string(other.postgres.port));
         Refusals refusals;
-        const auto logs_in = [&] {
-            return (refusals = {}).check([&] {
-                session_with_any_password(login);
-                session_with_any_password(login, Session::Kind::replication);
-            });
-        };
+        const auto logs_in = [&] { return (refusals = {}).check([&] { log_in_to(other, login); }); };
         if (other.kind == MemberKind::data && other.name != self.name() && !poll_until(reload_time, logs_in))
             refusals.raise();
     }
 }
 
 // Tries the other servers once, or this one if it is alone.
-bool is_admitted_by_all(const HostMember &self, Conninfo login) {
+bool is_admitted_by_all(const HostMember &self, const Conninfo &login) {
     std::vector<Member> servers = self.members();
     std::erase_if(servers, [](const Member &member) { return member.kind != MemberKind::data; });
     return std::ranges::all_of(servers, [&](const Member &server) {
-        login.set_server(server.postgres.host, std::to_string(server.postgres.port));
-        return (server.name == self.name() && servers.size() > 1) || Refusals().check([&] {
-            session_with_any_password(login);
-            session_with_any_password(login, Session::Kind::replication);
-        });
+        return (server.name == self.name() && servers.size() > 1) ||
+               Refusals().check([&] { log_in_to(server, login); });
     });
 }
 

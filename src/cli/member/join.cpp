@@ -44,12 +44,9 @@ namespace pg_ha::cli {
 
 namespace {
 
-// By an earlier run, which could not tidy up any more.
-bool was_cloned(const LocalServer &server) { return os::exists(server.directory + "/pg_hactl.clone"); }
-
 // Of whatever made it: Patroni, repmgr, somebody's pg_basebackup.
 bool is_plain_standby(const LocalServer &server) {
-    return os::exists(server.directory + "/standby.signal") && os::exists(server.directory + "/PG_VERSION") && !was_cloned(server);
+    return os::exists(server.directory + "/standby.signal") && os::exists(server.directory + "/PG_VERSION") && !has_clone_marker(server.directory);
 }
 
 struct Join {
@@ -123,7 +120,7 @@ constexpr std::array peer_tls_settings = {"pg_ha.ssl_cert_file", "pg_ha.ssl_key_
 
 // What the copy would replace: whatever was set here by ALTER SYSTEM, where this server listens, and its TLS settings.
 Settings own_settings(const LocalServer &server) {
-    const std::string directory = was_cloned(server) ? last_set_aside(server.directory) : server.directory;
+    const std::string directory = has_clone_marker(server.directory) ? last_set_aside(server.directory) : server.directory;
     if (directory.empty())
         return {};
     Settings own = values_in(edit_settings(os::read_text(directory + "/postgresql.auto.conf"), {}));
@@ -193,7 +190,7 @@ void complete_settings(Join &join, NewServer &server) {
 }
 
 void plan_set_aside(Join &join) {
-    if (os::exists(join.server.directory + "/PG_VERSION") && !was_cloned(join.server) && !join.keeps_data)
+    if (os::exists(join.server.directory + "/PG_VERSION") && !has_clone_marker(join.server.directory) && !join.keeps_data)
         join.aside.emplace(join.server.directory, join.options.wal_directory);
 }
 
@@ -345,7 +342,7 @@ NewServer check(Join &join) {
 }
 
 void check_is_empty(const LocalServer &server) {
-    if (!was_cloned(server) && !is_plain_standby(server) && holds_data(server))
+    if (!has_clone_marker(server.directory) && !is_plain_standby(server) && holds_data(server))
         throw Failure(server.name() + " holds data, which a member of another cluster cannot keep",
                       "If the data is not needed, stop the server, move \"" + server.directory + "\" away, and run the same command again.");
 }
@@ -399,24 +396,18 @@ void write_files_and_data(const Steps &steps, const Join &join, Undo &undo) {
 
 // This server streams or is the primary by now, and votes unless the number of voters would be even.
 bool has_joined(const Answer &cluster, const Answer &members) {
+    if (is_standby_without_stream(members))
+        return false;
     const int voters = std::atoi(cluster.text(0, "voters").c_str());
     int all = 0; // who may vote
-    for (std::size_t row = 0; row < members.rows(); row++) {
-        if (members.is_true(row, "is_self") && !members.is_true(row, "streaming") && !members.is_true(row, "is_primary"))
-            return false;
+    for (std::size_t row = 0; row < members.rows(); row++)
         all += !only_reads(members, row);
-    }
     return members.rows() > 0 && voters >= (all % 2 == 1 ? all : all - 1) && (voters < 3 || cluster.is_true(0, "failover_possible") || cluster.is_true(0, "paused"));
 }
 
 // A lost member may keep this server from voting, and the cluster from being healthy, until it is removed.
 bool has_joined_beside_lost_member(const Answer &members) {
-    bool follows = false, is_one_lost = false;
-    for (std::size_t row = 0; row < members.rows(); row++) {
-        follows = follows || (members.is_true(row, "is_self") && (members.is_true(row, "streaming") || members.is_true(row, "is_primary")));
-        is_one_lost = is_one_lost || members.text(row, "liveness") == "unreachable";
-    }
-    return follows && is_one_lost;
+    return is_primary_or_streams(members) && std::ranges::any_of(members_of(members), &MemberInfo::gone);
 }
 
 void start_and_wait(const LocalServer &server) {
@@ -473,7 +464,7 @@ void start_member(const LocalServer &server, const JoinOptions &options) {
     check_router(server, options, settings_of(server));
     if (!options.unattended)
         restore_member_rules(steps, server, options);
-    if (was_cloned(server) && !options.dry_run) // the copy is complete, since it has PG_VERSION
+    if (has_clone_marker(server.directory) && !options.dry_run) // the copy is complete, since it has PG_VERSION
         CloneTarget(server.directory).finish();
     see_to_unit(steps, server);
     if (!options.dry_run)

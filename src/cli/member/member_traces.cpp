@@ -27,7 +27,6 @@ constexpr const char *sync_setting = "synchronous_standby_names";
 // As in src/server/config.
 constexpr std::string_view block_begin = "# BEGIN pg_ha ";
 constexpr std::string_view block_end = "# END pg_ha";
-constexpr const char *cluster_settings_name = "pg_ha.cluster.conf";
 
 std::vector<std::string> lines_with_ends(const std::string &text) {
     std::vector<std::string> lines;
@@ -38,8 +37,10 @@ std::vector<std::string> lines_with_ends(const std::string &text) {
 }
 
 std::set<std::string> pg_ha_settings_in(const std::string &text) {
-    std::set<std::string> names = settings_in(text);
-    std::erase_if(names, [](const std::string &name) { return !name.starts_with("pg_ha."); });
+    std::set<std::string> names;
+    for (const auto &[name, value] : values_in(text))
+        if (name.starts_with("pg_ha."))
+            names.insert(name);
     return names;
 }
 
@@ -71,7 +72,7 @@ std::string with_setting_disabled(const std::string &text, const std::string &na
 std::string auto_conf_of(const LocalServer &server) { return server.directory + "/postgresql.auto.conf"; }
 
 std::string cluster_settings_of(const LocalServer &server) {
-    return parent_of(server.config_file) + "/" + cluster_settings_name;
+    return parent_of(server.config_file) + "/" + cluster_conf_name;
 }
 
 std::vector<std::string> rules_files_of(const LocalServer &server) {
@@ -89,6 +90,27 @@ void replace_if_different(const std::string &file, const std::string &text) {
 
 std::vector<std::string> entries_if_any(const std::string &directory) {
     return os::exists(directory + "/.") ? os::entries(directory) : std::vector<std::string>{};
+}
+
+// The text of postgresql.conf with pg_ha's block dissolved, and `cluster_settings` in place of the include line.
+// pg_ha's own settings, those of its backups, and shared_preload_libraries are left out.
+std::string with_cluster_settings_inlined(const std::string &text, const std::string &cluster_settings) {
+    std::string inlined;
+    for (const std::string &line : lines_with_ends(without_backups(cluster_settings)))
+        if (!line.starts_with('#'))
+            inlined += line;
+    std::string result;
+    bool in_block = false;
+    for (const std::string &line : lines_with_ends(text)) {
+        const bool is_include = line.starts_with("include") && line.find(cluster_conf_name) != std::string::npos;
+        if (line.starts_with(block_begin) || line.starts_with(block_end))
+            in_block = line.starts_with(block_begin);
+        else if (in_block)
+            result += without_settings(without_pg_ha_settings(is_include ? inlined : line), {libraries_setting});
+        else
+            result += line;
+    }
+    return result;
 }
 
 } // namespace
@@ -115,25 +137,6 @@ std::string without_member_rules(const std::string &text) {
     return result;
 }
 
-std::string with_cluster_settings_inlined(const std::string &text, const std::string &cluster_settings) {
-    std::string inlined;
-    for (const std::string &line : lines_with_ends(without_backups(cluster_settings)))
-        if (!line.starts_with('#'))
-            inlined += line;
-    std::string result;
-    bool in_block = false;
-    for (const std::string &line : lines_with_ends(text)) {
-        const bool is_include = line.starts_with("include") && line.find(cluster_settings_name) != std::string::npos;
-        if (line.starts_with(block_begin) || line.starts_with(block_end))
-            in_block = line.starts_with(block_begin);
-        else if (in_block)
-            result += without_settings(without_pg_ha_settings(is_include ? inlined : line), {libraries_setting});
-        else
-            result += line;
-    }
-    return result;
-}
-
 void check_can_edit_configuration(const LocalServer &server) {
     const auto check = [](const std::string &file, const std::string &text) {
         if (os::read_for_edit(file) != text)
@@ -145,7 +148,7 @@ void check_can_edit_configuration(const LocalServer &server) {
     if (const std::string managed = cluster_settings_of(server);
         os::exists(managed) || os::exists(managed + ".previous"))
         check_can_write(parent_of(managed), "Nothing has been changed. Make the directory writable, so that " +
-                                                std::string(cluster_settings_name) + " can be removed.");
+                                                std::string(cluster_conf_name) + " can be removed.");
 }
 
 // The other libraries stay loaded at every step. The override remains only if the site's files need it.
@@ -238,9 +241,8 @@ std::vector<std::string> kept_traces(const LocalServer &server, const std::strin
     if (os::exists(secret_file))
         kept.push_back("the cluster secret in " + secret_file + ", which you should remove");
     std::string names;
-    for (const std::string &name : settings_in(os::read_for_edit(auto_conf_of(server))))
-        if (!name.empty())
-            names += (names.empty() ? "" : ", ") + name;
+    for (const auto &[name, value] : values_in(os::read_for_edit(auto_conf_of(server))))
+        names += (names.empty() ? "" : ", ") + name;
     if (!names.empty())
         kept.push_back("these settings in postgresql.auto.conf: " + names);
     if (names.find(sync_setting) != std::string::npos)

@@ -16,10 +16,6 @@ namespace pg_ha::cli {
 // The text of pg_hba.conf or pg_ident.conf without the members' lines, and without the markers of the cluster's block.
 std::string without_member_rules(const std::string &text);
 
-// The text of postgresql.conf with pg_ha's block dissolved, and `cluster_settings` in place of the include line.
-// pg_ha's own settings, those of its backups, and shared_preload_libraries are left out.
-std::string with_cluster_settings_inlined(const std::string &text, const std::string &cluster_settings);
-
 // The files that remove_library() and remove_member_rules() replace. Throws Failure if one cannot be replaced.
 void check_can_edit_configuration(const LocalServer &server);
 

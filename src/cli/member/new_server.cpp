@@ -196,7 +196,7 @@ void check_new_server(NewServer &server) {
     server.to_write = server.settings.to_write();
     check_all({
         [&] { check_identity(node, server.source.members); },
-        [&] { server.settings.check(*server.source.session); },
+        [&] { server.settings.check(); },
         [&] { check_needed_files(settings_of(server), server.options.restored ? server.options.directory : ""); },
         [&] { check_state_directory(state_directory_of(server), node.name); },
         [&] { check_members_login(server); },

@@ -12,6 +12,7 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "cli/output/consent.hpp"
+#include "clone_target.hpp"
 #include "core/wal_safety.hpp"
 #include "driver/password_file.hpp"
 #include "driver/rejoin_journal.hpp"
@@ -272,8 +273,6 @@ void await_unreachable(const HostMember &member, ReachedPrimary &primary) {
         throw Failure("a server still runs as " + member.name(), "Stop it, and run the same command again.");
 }
 
-bool has_interrupted_join(const LocalServer &server) { return os::exists(server.directory + "/pg_hactl.clone"); }
-
 // The copy needs them empty. Without the old data directory, nothing shows that their content is this member's.
 void check_tablespace_directories(ReachedPrimary &primary) {
     const std::string mapping = "To put the tablespace elsewhere, use \"pg_hactl join\" with --tablespace-mapping.";
@@ -295,7 +294,7 @@ void check_tablespace_directories(ReachedPrimary &primary) {
 // create and join write them to postgresql.auto.conf, in the data directory.
 bool has_lost_settings(const HostMember &member) {
     const LocalServer &server = member.server;
-    if (!server.exists() || has_interrupted_join(server))
+    if (!server.exists() || has_clone_marker(server.directory))
         return true;
     return os::read_text(server.directory + "/postgresql.auto.conf").empty() &&
            (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name());
@@ -312,7 +311,7 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const Consent 
     join.settings = remembered_settings(member, primary);
     join.own_invitation = {text_of(member.credentials().secret), password->role, password->passwords.front()};
     std::optional<SetAside> rest;
-    if (!has_interrupted_join(server)) { // join removes its own leftovers
+    if (!has_clone_marker(server.directory)) { // join removes its own leftovers
         if (!consent.dry_run)
             undo_interrupted_set_aside(server.directory);
         check_tablespace_directories(primary);
@@ -350,16 +349,9 @@ void warn_of_replication(const HostMember &member, ReachedPrimary &primary) {
         std::cerr << "WARNING:  no other standby confirms commits, so no failover is possible during the copy\n";
 }
 
-bool streams_again(const Answer & /*cluster*/, const Answer &members) {
-    for (std::size_t row = 0; row < members.rows(); row++)
-        if (members.is_true(row, "is_self"))
-            return members.is_true(row, "streaming") || members.is_true(row, "is_primary");
-    return false;
-}
-
 int run_reinit(const ReinitOptions &options) {
     const LocalServer server = find_local_server(options.directory);
-    if (!has_interrupted_join(server))
+    if (!has_clone_marker(server.directory))
         check_configuration_found(server, "Otherwise run SELECT ha_reinit() on the server. If the file is lost, stop "
                                           "the server, move its data directory away, and run the same command again.");
     const std::optional<HostMember> member = find_host_member(server);
@@ -407,7 +399,8 @@ int run_reinit(const ReinitOptions &options) {
     if (!in_place)
         reclone_stopped(*member, steps);
     if (!steps.only_say())
-        wait_and_show(server, "the server was re-cloned, but does not stream", streams_again);
+        wait_and_show(server, "the server was re-cloned, but does not stream",
+                      [](const Answer &, const Answer &members) { return is_primary_or_streams(members); });
     return exit_done;
 }
 

@@ -4,6 +4,7 @@
 #include "cli/host/programs.hpp"
 #include "driver/timeline_history.hpp"
 #include "client/failure.hpp"
+#include "clone_target.hpp"
 #include "new_server.hpp"
 #include "member/control_data.hpp"
 #include "os/files.hpp"
@@ -22,7 +23,7 @@ namespace {
 void check_directory(const std::string &directory, int local_version) {
     if (!os::exists(directory + "/PG_VERSION"))
         throw Failure("there is no data directory in \"" + directory + "\"", "Restore the backup first, or clone without --restored.");
-    if (os::exists(directory + "/pg_hactl.clone"))
+    if (has_clone_marker(directory))
         throw Failure("\"" + directory + "\" was made by pg_hactl clone", "Run pg_hactl clone without --restored.");
     struct stat info;
     if (::stat(directory.c_str(), &info) != 0 || info.st_uid != ::geteuid())

@@ -100,14 +100,6 @@ std::string without_settings(const std::string &text, const std::set<std::string
     return result;
 }
 
-std::set<std::string> settings_in(const std::string &text) {
-    std::set<std::string> names;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);)
-        names.insert(name_in(line));
-    return names;
-}
-
 std::map<std::string, std::string> values_in(const std::string &text) {
     std::map<std::string, std::string> values;
     std::istringstream lines(text);
@@ -268,7 +260,7 @@ NewNode NewSettings::node() {
             {host, port_of(get("port"), 5432)}};
 }
 
-void NewSettings::check(Session &source) {
+void NewSettings::check() {
     // The source has loaded it, or it would not be one; its setting is not for every role to see.
     const std::string libraries = get("shared_preload_libraries").value_or(from_source() ? "pg_ha" : "");
     if (!lists_library(libraries, "pg_ha"))
@@ -285,10 +277,10 @@ void NewSettings::check(Session &source) {
     if (get("hot_standby") == "off")
         throw Failure("hot_standby of the new server is off", "Set it to on.");
     for (const char *name : recovery_parameter_names) {
-        const std::string theirs = source.value("SELECT pg_catalog.current_setting($1)", {name});
+        const std::string theirs = source_.value("SELECT pg_catalog.current_setting($1)", {name});
         const std::string own = get(name).value_or(theirs);
         if (std::atoll(own.c_str()) < std::atoll(theirs.c_str()))
-            throw Failure(std::string(name) + " of the new server is " + own + " and of " + source.server() + " " + theirs,
+            throw Failure(std::string(name) + " of the new server is " + own + " and of " + source_.server() + " " + theirs,
                           "A standby must not have less than its primary: raise it.");
     }
     std::map<std::string, std::string> planned = cluster_wide_;

@@ -19,8 +19,7 @@ namespace pg_ha::cli {
 // The text of a configuration file with these settings, each once, and without what pg_ha manages itself.
 std::string edit_settings(const std::string &text, const std::map<std::string, std::string> &set);
 std::string without_settings(const std::string &text, const std::set<std::string> &names); // in lower case
-std::set<std::string> settings_in(const std::string &text);                                // their names, in lower case
-std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes
+std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes, by names in lower case
 
 std::string from_hexadecimal(const std::string &digits); // the result of PostgreSQL's encode(..., 'hex')
 std::string source_auto_conf(Session &server);           // empty if the role may not read it
@@ -73,7 +72,7 @@ public:
     std::map<std::string, std::string> to_write(); // of those that were asked for, without what the file says already
     NewNode node();
     // Those of the cluster's rules that a server checks at its start.  Throws Failure.
-    void check(Session &source);
+    void check();
 
 private:
     void read_from_source();

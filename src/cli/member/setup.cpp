@@ -29,6 +29,14 @@ constexpr auto wait_timeout = std::chrono::minutes(10); // without progress of W
 constexpr auto silence = std::chrono::seconds(5);
 constexpr auto defects_may_pass = std::chrono::seconds(3); // such as not_ready, just after a start
 
+// The number of rows if there is none, which reads as a row of nulls.
+std::size_t own_row(const Answer &members) {
+    std::size_t row = 0;
+    while (row < members.rows() && !members.is_true(row, "is_self"))
+        row++;
+    return row;
+}
+
 } // namespace
 
 void Steps::take(const std::string &what, const std::function<void()> &action) const {
@@ -229,6 +237,10 @@ Conninfo login_to_watch(const LocalServer &server) {
     return Session(members_login_at(server)).conninfo();
 }
 
+bool is_primary_or_streams(const Answer &members) { return members.is_true(own_row(members), "is_primary") || members.is_true(own_row(members), "streaming"); }
+
+bool is_standby_without_stream(const Answer &members) { return own_row(members) < members.rows() && !is_primary_or_streams(members); }
+
 void wait_and_show(const LocalServer &server, const std::string &what, const Enough &enough) {
     std::string why, said, replayed;
     std::optional<Conninfo> conninfo;
@@ -249,12 +261,11 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
                 }
             }
             // A standby streams only after it has replayed all WAL of the archive.
-            for (std::size_t row = 0; row < view.members.rows(); row++)
-                if (view.members.is_true(row, "is_self") && !view.members.is_true(row, "streaming") && !view.members.is_true(row, "is_primary") &&
-                    view.members.text(row, "replayed_lsn") != replayed) {
-                    replayed = view.members.text(row, "replayed_lsn");
-                    advanced = Clock::now();
-                }
+            const std::string position = view.members.text(own_row(view.members), "replayed_lsn");
+            if (is_standby_without_stream(view.members) && position != replayed) {
+                replayed = position;
+                advanced = Clock::now();
+            }
             why = view.cluster.text(0, "reason");
             for (const DefectiveMember &member : defective)
                 why += "; " + member.name + " " + member.text;

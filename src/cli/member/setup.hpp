@@ -105,6 +105,10 @@ std::unique_ptr<Session> wait_for(const LocalServer &server); // for a superuser
 // The local login, or the members' login if the server refuses that.  Throws Failure.
 Conninfo login_to_watch(const LocalServer &server);
 
+// Of the server that has answered ha_members.  Both are false while that view does not list it.
+bool is_primary_or_streams(const Answer &members);
+bool is_standby_without_stream(const Answer &members);
+
 // Waits until `enough` of what this server sees, and shows the cluster; throws Failure if that does not come.
 using Enough = std::function<bool(const Answer &cluster, const Answer &members)>;
 void wait_and_show(const LocalServer &server, const std::string &what, const Enough &enough);

@@ -52,7 +52,7 @@ TEST(EditSettings, TakesOutWhatPgHaManages) {
 TEST(EditSettings, TakesOutWhatARecoveryHasLeft) {
     const std::string left = "recovery_target_time = '2026-01-31 14:00'\nRecovery_Target_Action='promote'\nrecovery_target_inclusive = 'off'\n";
     EXPECT_EQ(edit_settings(left + "recovery_target_timeline = 'latest'\n", {}), "recovery_target_timeline = 'latest'\n");
-    EXPECT_TRUE(settings_in(left).contains("recovery_target_time"));
+    EXPECT_TRUE(values_in(left).contains("recovery_target_time"));
     for (const std::string &name : recovery_targets)
         EXPECT_EQ(edit_settings(name + " = 'x'\n", {}), "");
 }
