@@ -39,6 +39,10 @@ std::string passfile_field(const std::string &value) {
 
 std::string password_path(const std::string &state_directory) { return state_directory + "/password"; }
 
+std::string password_line(const std::string &role, const std::string &password) {
+    return "*:*:*:" + passfile_field(role) + ":" + passfile_field(password) + "\n";
+}
+
 std::optional<PasswordFile> read_password_file(const std::string &state_directory) {
     PasswordFile file;
     std::istringstream lines(os::read_text(password_path(state_directory)));
@@ -68,7 +72,7 @@ void change_password_file(const std::string &state_directory, const std::functio
     change(*file);
     std::string text;
     for (const std::string &password : file->passwords)
-        text += "*:*:*:" + passfile_field(file->role) + ":" + passfile_field(password) + "\n";
+        text += password_line(file->role, password);
     os::write_file(os::real_path(path), text);
 }
 

@@ -19,6 +19,7 @@ struct PasswordFile {
 };
 
 std::string password_path(const std::string &state_directory);
+std::string password_line(const std::string &role, const std::string &password); // with its end
 
 // Nothing if the file is missing, or has a line other than "*:*:*:ROLE:PASSWORD" for one role.
 std::optional<PasswordFile> read_password_file(const std::string &state_directory);

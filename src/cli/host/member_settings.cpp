@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_settings.hpp"
 
+#include "driver/password_file.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "hba_rules.hpp"
@@ -31,17 +32,6 @@ bool needs_wider_listening(const std::string &listens, const std::string &advert
 }
 
 bool is_cluster_name_tag(const std::string &tag) { return std::regex_search(tag, std::regex("^scope\\s*=")); }
-
-// A colon would end the field.
-std::string field(const std::string &value) {
-    std::string text;
-    for (const char c : value) {
-        if (c == ':' || c == '\\')
-            text += '\\';
-        text += c;
-    }
-    return text;
-}
 
 } // namespace
 
@@ -184,8 +174,6 @@ std::string password_file(const LocalServer &server, const Settings &asked) {
     const auto place = asked.find("pg_ha.state_directory");
     return (place == asked.end() ? server.state_directory() : place->second) + "/password";
 }
-
-std::string password_line(const std::string &role, const std::string &password) { return "*:*:*:" + field(role) + ":" + field(password) + "\n"; }
 
 void write_password(const std::string &file, const std::string &role, const std::string &password) {
     make_state_directory(file.substr(0, file.rfind('/')));

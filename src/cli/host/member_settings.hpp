@@ -51,7 +51,6 @@ std::vector<std::string> missing_rules(const ClientRules &theirs, const ClientRu
 
 // Of the members' role.
 std::string password_file(const LocalServer &server, const Settings &asked);
-std::string password_line(const std::string &role, const std::string &password);
 void write_password(const std::string &file, const std::string &role, const std::string &password);
 std::string password_in(std::string text); // of such a file; empty: there is none
 
