@@ -46,11 +46,10 @@ Repository get_repository(NewServer &server, const std::string &id) {
     for (const MemberInfo &member : server.source.members)
         if (member.data && !member.gone)
             peers.push_back({.name = member.name, .peer = member.peer, .postgres = member.postgres});
-    const auto file = [&server](const char *name) { return server.settings.get(name).value_or(""); };
+    const auto file = [&server](const char *name) { return server.setting(name).value_or(""); };
     const CertificateFiles certificate = {file("pg_ha.ssl_cert_file"), file("pg_ha.ssl_key_file"),
                                           file("pg_ha.ssl_ca_file")};
-    const Credentials credentials =
-        read_credentials({server.secret.path, certificate, server.settings.node().peer.host});
+    const Credentials credentials = read_credentials({server.secret.path, certificate, server.node().peer.host});
     return fetch_repository(state_directory_of(server), id, credentials, peers);
 }
 

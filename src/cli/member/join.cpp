@@ -177,7 +177,7 @@ void complete_settings(Join &join, NewServer &server) {
     const ReadSetting planned = settings_of(server);
     Session &source = *server.source.session;
     const std::string libraries = "shared_preload_libraries";
-    if ((join.configured() || settings.contains(libraries)) && !server.settings.cluster_wide().contains(libraries))
+    if ((join.configured() || settings.contains(libraries)) && !server.cluster_wide.contains(libraries))
         take_over_libraries(join, source);
     take_over_limits(settings, planned, source);
     take_over_http_port(join, planned, source);
@@ -207,7 +207,7 @@ void check_ports(const std::vector<MemberInfo> &members, Refusals &refusals) {
 // Otherwise the server would be refused only after the copy, and keep that secret.  A certificate may count instead.
 void check_secret(const Join &join, NewServer &server) {
     const Credentials credentials{secret_from_text(join.invitation.secret), nullptr};
-    if (credentials.secret.keys.empty() || !server.settings.get("pg_ha.ssl_cert_file").value_or("").empty())
+    if (credentials.secret.keys.empty() || !server.setting("pg_ha.ssl_cert_file").value_or("").empty())
         return;
     for (const MemberInfo &member : server.source.members) {
         if (!member.primary || member.gone)

@@ -23,15 +23,23 @@ struct NewSecret {
 };
 std::optional<ClusterSecret> ask_for_secret(Session &member); // nothing if the role may not read it
 
+// Its settings come from the command line, from its own configuration file outside the data directory, or else from
+// the source's, which the copy brings along.
 struct NewServer {
-    NewServer(const CloneOptions &o, CloneSource s)
-        : options(o), source(std::move(s)), settings(o, *source.session) {}
+    NewServer(const CloneOptions &o, CloneSource s);
+
+    std::optional<std::string> setting(const std::string &name) const; // nothing: not set, or not to be seen by this role
+    bool from_source() const { return config_file.empty(); }
+    NewNode node() const;
 
     const CloneOptions &options;
     CloneSource source;
-    NewSettings settings;
-    std::map<std::string, std::string> to_write; // filled by check_new_server()
-    NewSecret secret;                            // as well
+    std::string config_file;
+    ReadSetting in_file;
+    Settings cluster_wide; // that it needs for its first start, before it has the cluster's configuration
+    Settings copied;       // that come with the copy, as far as a check needs them
+    Settings to_write;     // filled by check_new_server()
+    NewSecret secret;      // as well
 };
 std::string state_directory_of(NewServer &server);
 ReadSetting settings_of(NewServer &server); // that it will have

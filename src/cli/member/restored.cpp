@@ -84,16 +84,16 @@ void check_history(const CloneSource &source, Position position, const CloneOpti
 
 void check_recovery_settings(NewServer &server) {
     for (const std::string &name : recovery_targets)
-        if (const std::string value = server.settings.get(name).value_or(""); !value.empty())
+        if (const std::string value = server.setting(name).value_or(""); !value.empty())
             throw Failure(name + " is set, to \"" + value + "\": the server would stop replay at that target",
                           "Remove it from the configuration (pgBackRest: restore with --type=standby).");
-    if (const auto timeline = server.settings.get("recovery_target_timeline"); timeline && *timeline != "latest")
+    if (const auto timeline = server.setting("recovery_target_timeline"); timeline && *timeline != "latest")
         throw Failure("recovery_target_timeline is \"" + *timeline + "\"", "Set it to latest.");
 }
 
 // From the archive, or from the server that it will stream from.
 void check_wal(NewServer &server, Position position, std::uint64_t segment_bytes) {
-    if (!server.settings.get("restore_command").value_or("").empty())
+    if (!server.setting("restore_command").value_or("").empty())
         return;
     const auto oldest = server.source.session->try_ask(
         "SELECT coalesce(min(substr(name, 9)), '') AS oldest FROM pg_catalog.pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'");

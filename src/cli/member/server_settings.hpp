@@ -6,7 +6,6 @@
 #pragma once
 
 #include "cli/host/member_settings.hpp"
-#include "clone_options.hpp"
 #include "core/configuration.hpp"
 #include "client/session.hpp"
 
@@ -58,31 +57,5 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
 // The list for pg_ha.peers, if the one that the server would have lacks somebody; else nothing.
 std::optional<std::string> peers_to_write(const std::string &present, const NewNode &node,
                                           const std::vector<MemberInfo> &members);
-
-// What the new server will have: from the command line, from its own configuration file outside the data
-// directory, or else from the source's, which the copy brings along.
-class NewSettings {
-public:
-    NewSettings(const CloneOptions &options, Session &source);
-
-    std::optional<std::string> get(const std::string &name); // nothing: not set, or not to be seen by this role
-    bool from_source() const { return config_file_.empty(); }
-    const std::string &config_file() const { return config_file_; }
-    const std::map<std::string, std::string> &cluster_wide() const { return cluster_wide_; }
-    std::map<std::string, std::string> to_write(); // of those that were asked for, without what the file says already
-    NewNode node();
-    // Those of the cluster's rules that a server checks at its start.  Throws Failure.
-    void check();
-
-private:
-    void read_from_source();
-
-    const CloneOptions &options_;
-    std::string config_file_;
-    Session &source_;
-    ReadSetting in_file_;
-    std::map<std::string, std::string> cluster_wide_; // that it needs for its first start, before it has the cluster's configuration
-    std::map<std::string, std::string> copied_;       // that come with the copy, as far as a check needs them
-};
 
 } // namespace pg_ha::cli

@@ -83,7 +83,7 @@ Settings warn_of_settings(const LocalServer &host, NewServer &server, const std:
     const auto lines = server.source.session->try_ask(
         "SELECT lower(name) AS name, setting, sourcefile FROM pg_file_settings WHERE name <> '' ORDER BY seqno");
     const Settings before = host.exists() ? settings_in_files(host) : Settings{};
-    const bool keeps_files = !server.settings.from_source();
+    const bool keeps_files = !server.from_source();
     Settings theirs;
     Settings after = keeps_files ? before : Settings{};
     for (std::size_t row = 0; lines && row < lines->rows(); row++) {
@@ -135,9 +135,9 @@ void warn_of_certificates(const LocalServer &host, NewServer &server, const std:
         std::cerr << "WARNING:  the members' login uses no TLS, so the certificates were not compared\n";
     if (!theirs.facts)
         return;
-    const std::string address = server.settings.node().peer.host;
+    const std::string address = server.node().peer.host;
     const bool comes_with_copy =
-        !server.options.restored && !server.settings.get("ssl_cert_file").value_or("").starts_with('/');
+        !server.options.restored && !server.setting("ssl_cert_file").value_or("").starts_with('/');
     const ServerTls own =
         comes_with_copy ? tls_of(session, address) : tls_of(settings_of(server), host.directory, address);
     std::string lines;
@@ -230,11 +230,11 @@ void warn_of_differences(const LocalServer &host, NewServer &server, const std::
     const std::string source = session.conninfo().get("host");
     warn_of_other_archiver(warn_of_settings(host, server, source));
     warn_of_certificates(host, server, source);
-    const std::string port = std::to_string(server.settings.node().postgres.port);
+    const std::string port = std::to_string(server.node().postgres.port);
     if (const std::string theirs = session.value("SHOW port"); port != theirs && !is_this_host(source))
         warn_of_lines("this server gets another port than " + source, " " + port + " instead of " + theirs,
                       "Put that port into the clients' host lists, or choose the same one with --port.");
-    if (!server.settings.from_source())
+    if (!server.from_source())
         warn_of_rules(host, session, role, source);
 }
 
