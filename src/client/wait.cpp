@@ -53,6 +53,26 @@ void wait_for_none(const std::function<std::string()> &obstacle, const Wait &wai
         throw Failure(wait.lead + reason, wait.hint);
 }
 
+void repeat_until_done(std::chrono::seconds timeout, const std::function<void()> &attempt) {
+    constexpr int pause_seconds_max = 15;
+    using Clock = std::chrono::steady_clock;
+    const Clock::time_point end = timeout.count() == 0 ? Clock::time_point::max() : Clock::now() + timeout;
+    std::string reported;
+    for (int pause = 1;; pause = std::min(pause + 1, pause_seconds_max)) {
+        try {
+            return attempt();
+        } catch (const Failure &failure) {
+            if (failure.status() == exit_misused || Clock::now() >= end)
+                throw;
+            const std::string text = failure.what() + (failure.hint().empty() ? "" : "\nHINT:  " + failure.hint());
+            if (text != reported)
+                std::cerr << "waiting: " << text << "\n";
+            reported = text;
+        }
+        (void)poll_until(std::chrono::seconds(pause), [end] { return Clock::now() >= end; });
+    }
+}
+
 bool try_lock(int descriptor, int mode, const std::string &path) {
     const bool is_locked = ::flock(descriptor, mode | LOCK_NB) == 0;
     if (!is_locked && errno != EWOULDBLOCK && errno != EINTR)

@@ -25,6 +25,10 @@ struct Wait {
 // Repeats `obstacle` until it returns an empty text. A Failure counts as an obstacle. Throws one after the timeout.
 void wait_for_none(const std::function<std::string()> &obstacle, const Wait &wait);
 
+// Repeats `attempt` until it succeeds, and reports each new failure. Throws the last Failure after `timeout`, unless
+// that is zero.
+void repeat_until_done(std::chrono::seconds timeout, const std::function<void()> &attempt);
+
 // flock() without waiting. `path` is for the error message.
 [[nodiscard]] bool try_lock(int descriptor, int mode, const std::string &path);
 

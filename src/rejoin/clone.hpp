@@ -26,10 +26,15 @@ void make_clone(const RejoinJournal &journal);
 // May be cut off anywhere and called again.  Afterwards the data directory holds the copy.  The server keeps
 // its identity where clone_origin.hpp allows that.
 void swap_clone(const RejoinJournal &journal, const std::string &state_directory);
-// Where swap_clone() leaves the old server. In a join, it moves the WAL of a separate pg_wal to `old_wal` in there.
-std::string old_directory(const RejoinJournal &journal);
-inline constexpr const char *old_wal = "/pg_wal.kept";
 // The old server, and what an unfinished copy has left.
 void remove_clone_leftovers(const RejoinJournal &journal);
+
+// ---- what ha_join() adds: it must never replace a server that has user data, nor remove the old server ----
+
+// Throws std::runtime_error if the stopped server has anything that ha_join() did not see.
+void require_unchanged_server(const RejoinJournal &journal);
+
+// After swap_clone(): sets the old server aside, and writes the member's files. It can be interrupted and repeated.
+void finish_join(const RejoinJournal &journal);
 
 } // namespace pg_ha::rejoin

@@ -23,7 +23,6 @@
 #include "driver/state_file.hpp"
 #include "file_lengths.hpp"
 #include "fork_wal.hpp"
-#include "join.hpp"
 #include "member/flush.hpp"
 #include "os/file_system.hpp"
 #include "os/files.hpp"

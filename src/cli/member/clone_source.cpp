@@ -4,6 +4,7 @@
 #include "cli/host/member_login.hpp"
 #include "client/failure.hpp"
 #include "core/release.hpp"
+#include "os/process.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -98,6 +99,32 @@ void ask_sizes(CloneSource &source) {
     }
 }
 
+// A seed may be a router, or a member that is cut off, so only the primary's own answer counts.
+FoundCluster ask_seed(const Endpoint &seed, Conninfo login) {
+    login.set_server(seed.host, std::to_string(seed.port));
+    Session first(login, Session::Kind::brief);
+    const std::string schema = first.required_schema();
+    const Answer found = first.ask("SELECT host, port FROM " + schema + "ha_primary()");
+    if (!found.get(0, "host"))
+        throw Failure(first.server() + " knows of no primary", "", exit_no_primary);
+
+    login.set_server(found.text(0, "host"), found.text(0, "port"));
+    Session primary(login, Session::Kind::brief);
+    if (primary.value("SELECT " + schema + "ha_is_primary()") != "t")
+        throw Failure(primary.server() + " is no longer the primary", "", exit_no_primary);
+    return {endpoint(found, 0, "host", "port"), members_of(primary.ask("SELECT * FROM " + schema + "ha_members ORDER BY name"))};
+}
+
+std::string hint_for_seed(const Failure &failure) {
+    if (failure.sqlstate() == sqlstate::invalid_password)
+        return "The invitation is for another cluster, or the password has changed since. \"pg_hactl invite\" on a "
+               "member prints a new one.";
+    if (failure.sqlstate() == sqlstate::invalid_authorization)
+        return "Admit this host's network on all members: pg_hactl config set --hba 'host replication,postgres ROLE "
+               "NETWORK scram-sha-256'.";
+    return "";
+}
+
 } // namespace
 
 std::vector<MemberInfo> members_of(const Answer &a) {
@@ -108,6 +135,26 @@ std::vector<MemberInfo> members_of(const Answer &a) {
                            endpoint(a, row, "peer_host", "peer_port"),
                            endpoint(a, row, "postgres_host", "postgres_port")});
     return members;
+}
+
+FoundCluster find_cluster(const std::vector<Endpoint> &seeds, Conninfo login) {
+    login.remove("dbname");
+    std::string answers;
+    std::string hint;
+    ExitStatus status = exit_unreachable;
+    for (const Endpoint &seed : seeds) {
+        os::leave_if_stopped();
+        try {
+            return ask_seed(seed, login);
+        } catch (const Failure &failure) {
+            const std::string text = failure.what();
+            answers += "\n  " + text.substr(0, text.find('\n'));
+            if (hint.empty())
+                hint = hint_for_seed(failure);
+            status = std::min(status, failure.status());
+        }
+    }
+    throw Failure("no primary was found:" + answers, hint, status);
 }
 
 CloneSource open_source(const CloneOptions &options, int local_version) {

@@ -29,6 +29,14 @@ struct CloneSource {
     std::vector<Tablespace> tablespaces;
 };
 
+struct FoundCluster {
+    Endpoint primary; // its PostgreSQL port
+    std::vector<MemberInfo> members;
+};
+
+// Asks the seeds in turn, with `login`. Throws Failure with the answer of each if none leads to a primary.
+FoundCluster find_cluster(const std::vector<Endpoint> &seeds, Conninfo login);
+
 // Throws Failure.
 CloneSource open_source(const CloneOptions &options, int local_version);
 // Two walsenders and a slot for the copy.  Throws Failure.

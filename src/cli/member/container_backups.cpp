@@ -2,10 +2,9 @@
 #include "container_backups.hpp"
 
 #include "cli/backup/writer.hpp"
-#include "os/descriptor.hpp"
+#include "client/wait.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "unattended.hpp"
 
 #include <algorithm>
 #include <csignal>

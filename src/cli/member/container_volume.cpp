@@ -8,7 +8,6 @@
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
-#include "unattended.hpp"
 
 #include <algorithm>
 #include <fcntl.h>

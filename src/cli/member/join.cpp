@@ -13,6 +13,7 @@
 #include "core/recovery_parameters.hpp"
 #include "clone.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "cli/host/host_software.hpp"
 #include "former_manager.hpp"
 #include "invitation.hpp"
@@ -32,7 +33,6 @@
 #include "set_aside.hpp"
 #include "shared_config.hpp"
 #include "site_differences.hpp"
-#include "unattended.hpp"
 
 #include <algorithm>
 #include <array>

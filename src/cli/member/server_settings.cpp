@@ -13,6 +13,7 @@ namespace pg_ha::cli {
 
 namespace {
 
+constexpr std::size_t name_length_max = 63;
 const std::set<std::string> managed_by_pg_ha = {"primary_conninfo", "primary_slot_name", "recovery_target_action", "recovery_target_inclusive"};
 
 std::string lower(std::string text) {
@@ -39,7 +40,7 @@ std::string quoted(const std::string &value) {
 }
 
 bool name_fits(const std::string &name) {
-    return !name.empty() && name.size() <= 63 && name[0] != '_' && name[0] != '-' &&
+    return !name.empty() && name.size() <= name_length_max && name[0] != '_' && name[0] != '-' &&
            name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_-") == std::string::npos;
 }
 
@@ -144,6 +145,17 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
     if (is_loopback(node.peer.host) && !all_local)
         throw Failure("the new server would advertise the address \"" + node.peer.host + "\"",
                       "Set --advertise-address to a name or an address of this host that the others can reach.");
+}
+
+std::string free_name(const std::string &wanted, const Endpoint &peer, const std::vector<MemberInfo> &members) {
+    std::string name = wanted;
+    for (int count = 2;; count++) {
+        const auto namesake = std::ranges::find(members, name, &MemberInfo::name);
+        if (namesake == members.end() || namesake->peer == peer || (name == wanted && !namesake->gone))
+            return name;
+        const std::string suffix = "-" + std::to_string(count);
+        name = wanted.substr(0, name_length_max - suffix.size()) + suffix;
+    }
 }
 
 std::optional<std::string> peers_to_write(const std::string &present, const NewNode &node,

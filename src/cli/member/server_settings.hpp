@@ -54,6 +54,10 @@ struct NewNode {
 };
 void check_identity(const NewNode &node, const std::vector<MemberInfo> &members);
 
+// `wanted`, or `wanted` with a number if an unreachable member at another address has that name. Such a member may
+// return, so the cluster lets no other server take its place.
+std::string free_name(const std::string &wanted, const Endpoint &peer, const std::vector<MemberInfo> &members);
+
 // The list for pg_ha.peers, if the one that the server would have lacks somebody; else nothing.
 std::optional<std::string> peers_to_write(const std::string &present, const NewNode &node,
                                           const std::vector<MemberInfo> &members);

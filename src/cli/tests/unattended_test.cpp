@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "cli/member/unattended.hpp"
+#include "cli/member/server_settings.hpp"
 
 #include <gtest/gtest.h>
 
