@@ -4,7 +4,6 @@
 #include "driver/timeline_history.hpp"
 #include "file_lengths.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 #include "member/wal_files.hpp"
 
 #include <algorithm>

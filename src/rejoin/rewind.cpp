@@ -16,7 +16,6 @@
 
 #include "clone.hpp"
 #include "client/member_password.hpp"
-#include "client/tool_conninfo.hpp"
 #include "member/control_data.hpp"
 #include "member/two_phase_files.hpp"
 #include "driver/password_file.hpp"

@@ -9,7 +9,6 @@
 #include "os/process.hpp"
 #include "member/control_data.hpp"
 
-#include <array>
 #include <csignal>
 #include <cstdlib>
 #include <fcntl.h>

@@ -8,7 +8,6 @@
 #include "member/wal_files.hpp"
 
 #include <algorithm>
-#include <cerrno>
 #include <fcntl.h>
 #include <fstream>
 #include <iostream>

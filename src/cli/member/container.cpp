@@ -26,7 +26,6 @@
 #include "server_settings.hpp"
 
 #include <algorithm>
-#include <cerrno>
 #include <cstring>
 #include <fcntl.h>
 #include <filesystem>
@@ -36,7 +35,6 @@
 #include <utility>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {

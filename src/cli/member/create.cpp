@@ -11,7 +11,6 @@
 #include "former_manager.hpp"
 #include "invitation.hpp"
 #include "member_router.hpp"
-#include "net/runtime.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "own_address.hpp"

@@ -12,7 +12,6 @@
 #include "os/process.hpp"
 #include "os/user_text.hpp"
 #include "client/session.hpp"
-#include "setup.hpp"
 
 #include <iostream>
 #include <system_error>

@@ -5,8 +5,6 @@
 #include "join.hpp"
 
 #include "cli/backup/probe.hpp"
-#include "cli/host/account.hpp"
-#include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
 #include "core/address_text.hpp"
 #include "clone_target.hpp"

@@ -7,7 +7,6 @@
 #pragma once
 
 #include "cli/command/command_line.hpp"
-#include "clone.hpp"
 #include "core/configuration.hpp"
 #include "invitation.hpp"
 #include "new_server.hpp"

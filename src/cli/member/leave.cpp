@@ -7,11 +7,9 @@
 // the libraries. Only the last data member becomes an ordinary server.
 #include "cli/backup/repository.hpp"
 #include "cli/cluster/command_lock.hpp"
-#include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/cluster/unlogged_tables.hpp"
-#include "cli/host/member_settings.hpp"
 #include "cli/host/unit.hpp"
 #include "client/failure.hpp"
 #include "cli/output/consent.hpp"

@@ -7,7 +7,7 @@
 #include "cli/host/member_settings.hpp"
 #include "clone_options.hpp"
 #include "clone_source.hpp"
-#include "net/runtime.hpp"
+#include "net/credentials.hpp"
 #include "server_settings.hpp"
 
 namespace pg_ha::cli {

@@ -40,11 +40,6 @@ constexpr std::chrono::seconds reinit_start_timeout{120};
 // A postmaster notices within a minute that its data directory is gone.
 constexpr std::chrono::seconds lost_server_timeout{120};
 
-struct ReinitOptions {
-    std::string directory;
-    Consent consent;
-};
-
 History history_of(const HostMember &member, const ReachedPrimary &primary) {
     Session stream(primary.session.conninfo(), Session::Kind::replication);
     const Answer system = stream.ask("IDENTIFY_SYSTEM");
@@ -349,8 +344,7 @@ void warn_of_replication(const HostMember &member, ReachedPrimary &primary) {
         std::cerr << "WARNING:  no other standby confirms commits, so no failover is possible during the copy\n";
 }
 
-int run_reinit(const ReinitOptions &options) {
-    const LocalServer server = find_local_server(options.directory);
+int run_reinit(const LocalServer &server, const Consent &consent) {
     if (!has_clone_marker(server.directory))
         check_configuration_found(server, "Otherwise run SELECT ha_reinit() on the server. If the file is lost, stop "
                                           "the server, move its data directory away, and run the same command again.");
@@ -365,7 +359,7 @@ int run_reinit(const ReinitOptions &options) {
     if (!resumes)
         check_own_wal(*member, mark, history_of(*member, primary), primary.name);
     if (has_lost_settings(*member))
-        return join_again(*member, primary, options.consent);
+        return join_again(*member, primary, consent);
 
     if (!resumes && is_marked_as_damaged(primary.session))
         throw Failure(primary.name + " has damaged data, and " + member->name() + " may have the only intact copy",
@@ -384,9 +378,9 @@ int run_reinit(const ReinitOptions &options) {
                                 "no pages, but \"pg_hactl verify\" does.\n")
               << std::flush;
     warn_of_replication(*member, primary);
-    options.consent.require("Re-clone " + member->name() + "?");
+    consent.require("Re-clone " + member->name() + "?");
 
-    const Steps steps(options.consent.dry_run);
+    const Steps steps(consent.dry_run);
     if (!resumes && !steps.only_say())
         repair_layout(server);
     bool in_place = runs;
@@ -407,9 +401,10 @@ int run_reinit(const ReinitOptions &options) {
 } // namespace
 
 Action reinit_command(CommandLine &line) {
-    ReinitOptions options;
-    line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
-    options.consent.declare(line);
+    std::string directory;
+    Consent consent;
+    line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
+    consent.declare(line);
     line.parse({
         .description = "pg_hactl reinit replaces the data of the standby on this host with a new copy from the\n"
                        "primary. The member keeps its name and its settings. The server may be running or stopped,\n"
@@ -418,8 +413,8 @@ Action reinit_command(CommandLine &line) {
         .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 a server is unreachable,\n"
                        "4 invalid command line.",
     });
-    options.directory = absolute_if_given(options.directory);
-    return [options] { return run_reinit(options); };
+    directory = absolute_if_given(directory);
+    return [=] { return run_reinit(find_local_server(directory), consent); };
 }
 
 } // namespace pg_ha::cli
