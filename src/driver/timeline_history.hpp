@@ -4,9 +4,10 @@
 // takes its lines apart here.
 #pragma once
 
-#include "core/types.hpp"
+#include "core/configuration.hpp"
 
 #include <optional>
+#include <string>
 
 namespace pg_ha {
 
@@ -18,5 +19,8 @@ struct HistoryLine {
 
 // Nothing: a comment, or empty.  Throws nothing and returns no object with a destructor.
 std::optional<HistoryLine> parse_history_line(const char *line);
+
+// The history of timeline `current`, whose file has this text.
+History history_in(const std::string &text, Timeline current);
 
 } // namespace pg_ha
