@@ -14,7 +14,6 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 #include <openssl/sha.h>
-#include <sstream>
 #include <stdexcept>
 
 namespace pg_ha::rejoin {
@@ -70,12 +69,7 @@ std::string line_of_label(const std::string &directory, const std::string &name)
 // The primary compares only where the old copy begins.
 void require_one_history(const OldCopy &old, const std::string &changes) {
     const auto timeline = static_cast<Timeline>(std::stoul(line_of_label(changes, "START TIMELINE: ")));
-    std::istringstream file(os::read_text(changes + "/pg_wal/" + history_name(timeline)));
-    History history;
-    for (std::string line; std::getline(file, line);)
-        if (const std::optional<HistoryLine> read = parse_history_line(line.c_str()))
-            history.push_back({read->timeline, read->end});
-    history.push_back({timeline, Lsn::none});
+    const History history = history_in(os::read_text(changes + "/pg_wal/" + history_name(timeline)), timeline);
     if (!descends_from(old.end, history))
         throw std::runtime_error("the data files here go to " + to_string(old.end) + ", which is not in the primary's history");
 }

@@ -29,7 +29,6 @@
 #include <algorithm>
 #include <functional>
 #include <iostream>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -46,13 +45,8 @@ History history_of(const HostMember &member, const ReachedPrimary &primary) {
     if (number(system.text(0, "systemid")) != member.state.configuration.system_identifier)
         throw Failure("the server at " + stream.server() + " belongs to another cluster");
     const std::string timeline = system.text(0, "timeline");
-    History history;
-    std::istringstream lines(timeline == "1" ? "" : stream.ask("TIMELINE_HISTORY " + timeline).text(0, "content"));
-    for (std::string line; std::getline(lines, line);)
-        if (const std::optional<HistoryLine> entry = parse_history_line(line.c_str()))
-            history.push_back({entry->timeline, entry->end});
-    history.push_back({static_cast<Timeline>(number(timeline)), Lsn::none});
-    return history;
+    const std::string text = timeline == "1" ? "" : stream.ask("TIMELINE_HISTORY " + timeline).text(0, "content");
+    return history_in(text, static_cast<Timeline>(number(timeline)));
 }
 
 // Where this member's WAL ends, and where it leaves the primary's history. They are equal if it has not diverged.

@@ -76,7 +76,7 @@ void check_history(const CloneSource &source, Position position, const CloneOpti
         return;
     }
     const Answer answer = replication.ask("TIMELINE_HISTORY " + source.timeline);
-    if (!history_contains(answer.text(0, "content"), current, position))
+    if (!descends_from(position, history_in(answer.text(0, "content"), current)))
         throw Failure(subject + ", at " + to_string(position) + ", is not part of the history of the cluster's timeline " +
                           source.timeline,
                       "It has changes that the cluster has abandoned. To discard them, " + copy_instead(options));
@@ -130,17 +130,6 @@ std::optional<Position> parse_backup_label(const std::string &text) {
     if (!start || timeline == 0)
         return std::nullopt;
     return Position{static_cast<Timeline>(timeline), *start};
-}
-
-bool history_contains(const std::string &history, Timeline current, Position position) {
-    if (position.timeline == current)
-        return true;
-    std::istringstream lines(history);
-    for (std::string line; std::getline(lines, line);) {
-        if (const auto read = parse_history_line(line.c_str()); read && read->timeline == position.timeline)
-            return position.lsn <= read->end;
-    }
-    return false;
 }
 
 void check_adoptable(NewServer &server, bool running) {

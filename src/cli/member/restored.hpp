@@ -14,8 +14,6 @@ namespace pg_ha::cli {
 
 // Where the recovery of a base backup begins, as its backup_label says.  Nothing if that is unreadable.
 std::optional<Position> parse_backup_label(const std::string &text);
-// Does the history of timeline `current` (text of its history file) contain that position?
-bool history_contains(const std::string &history, Timeline current, Position position);
 
 // That the directory is of the source's cluster, and that the cluster's WAL continues it.  While its server is `running`, only
 // its last restartpoint is known.  Throws Failure.

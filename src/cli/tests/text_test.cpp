@@ -6,6 +6,7 @@
 #include "client/failure.hpp"
 #include "cli/output/progress.hpp"
 #include "cli/member/restored.hpp"
+#include "driver/timeline_history.hpp"
 #include "cli/output/table.hpp"
 #include "cli/inspect/wal_summary.hpp"
 
@@ -78,10 +79,10 @@ TEST(BackupLabel, IsRead) {
 
 TEST(History, ContainsWhatLedToTheCluster) {
     const std::string history = "1\t0/3000000\tx\n3\t0/5000000\ty\n";
-    EXPECT_TRUE(history_contains(history, timeline(4), {timeline(1), lsn(0x3000000)}));
-    EXPECT_FALSE(history_contains(history, timeline(4), {timeline(1), lsn(0x3000001)})) << "beyond the fork";
-    EXPECT_FALSE(history_contains(history, timeline(4), {timeline(2), lsn(0x100)})) << "a timeline that was left behind";
-    EXPECT_TRUE(history_contains(history, timeline(4), {timeline(4), lsn(0x9000000)}));
+    EXPECT_TRUE(descends_from({timeline(1), lsn(0x3000000)}, history_in(history, timeline(4))));
+    EXPECT_FALSE(descends_from({timeline(1), lsn(0x3000001)}, history_in(history, timeline(4)))) << "beyond the fork";
+    EXPECT_FALSE(descends_from({timeline(2), lsn(0x100)}, history_in(history, timeline(4)))) << "a timeline that was left behind";
+    EXPECT_TRUE(descends_from({timeline(4), lsn(0x9000000)}, history_in(history, timeline(4))));
 }
 
 TEST(KeptRangeText, IsRead) {
