@@ -1,28 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "descriptor.hpp"
 
-#include <array>
+#include <boost/crc.hpp>
+
 #include <cerrno>
 #include <fcntl.h>
 #include <system_error>
 #include <unistd.h>
 
 namespace pg_ha {
-
-namespace {
-
-constexpr std::array<std::uint32_t, 256> crc_table = [] {
-    std::array<std::uint32_t, 256> table{};
-    for (std::uint32_t i = 0; i < 256; ++i) {
-        std::uint32_t value = i;
-        for (int bit = 0; bit < 8; ++bit)
-            value = (value >> 1) ^ ((value & 1) != 0 ? 0x82F63B78U : 0U); // reflected
-        table[i] = value;
-    }
-    return table;
-}();
-
-} // namespace
 
 Fd::~Fd() {
     if (fd_ >= 0)
@@ -89,11 +75,13 @@ int create_durably(const std::string &path, std::string_view bytes) {
 }
 
 std::uint32_t crc32c(std::uint32_t crc, const void *data, std::size_t size) {
-    const auto *bytes = static_cast<const unsigned char *>(data);
-    crc = ~crc;
-    for (std::size_t i = 0; i < size; ++i)
-        crc = (crc >> 8) ^ crc_table[(crc ^ bytes[i]) & 0xFF];
-    return ~crc;
+    // Boost continues from the remainder, which has the checksum's bits inverted and in reverse order.
+    std::uint32_t remainder = 0;
+    for (int bit = 0; bit < 32; ++bit)
+        remainder = remainder << 1 | (~crc >> bit & 1);
+    boost::crc_optimal<32, 0x1EDC6F41, 0, 0xFFFFFFFF, true, true> sum(remainder);
+    sum.process_bytes(data, size);
+    return sum.checksum();
 }
 
 } // namespace pg_ha

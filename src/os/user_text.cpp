@@ -3,6 +3,8 @@
 
 #include "descriptor.hpp"
 
+#include <boost/locale/encoding_utf.hpp>
+
 #include <algorithm>
 #include <array>
 #include <fcntl.h>
@@ -17,33 +19,20 @@ constexpr std::string_view utf8_mark = "\xEF\xBB\xBF";
 // Space, tab, form feed, no-break space and zero-width space.
 constexpr std::array<std::string_view, 5> blank_characters = {" ", "\t", "\f", "\xC2\xA0", "\xE2\x80\x8B"};
 
-void append_utf8(std::string &text, char32_t code) {
-    constexpr std::array<char32_t, 4> first_byte = {0x00, 0xC0, 0xE0, 0xF0};
-    unsigned following = 0;
-    for (const char32_t limit : {0x80U, 0x800U, 0x10000U})
-        following += code >= limit ? 1 : 0;
-    text += static_cast<char>(first_byte.at(following) | code >> (6 * following));
-    while (following-- > 0)
-        text += static_cast<char>(0x80U | (code >> (6 * following) & 0x3FU));
-}
-
-// iconv() would need glibc's conversion modules, which small container images lack.
 std::string from_utf16(std::string_view bytes, bool big_endian) {
-    const auto next_unit = [&]() -> char32_t {
-        if (bytes.size() < 2)
-            throw TextError("is not valid UTF-16; save it as UTF-8");
-        const char32_t first = static_cast<unsigned char>(bytes[0]), second = static_cast<unsigned char>(bytes[1]);
-        bytes.remove_prefix(2);
-        return big_endian ? first << 8U | second : second << 8U | first;
-    };
-    std::string text;
-    while (!bytes.empty()) {
-        char32_t code = next_unit();
-        if (code >= 0xD800 && code < 0xDC00) // the first half of a surrogate pair
-            code = 0x10000 + ((code & 0x3FFU) << 10U | (next_unit() & 0x3FFU));
-        append_utf8(text, code);
+    constexpr const char *invalid = "is not valid UTF-16; save it as UTF-8";
+    if (bytes.size() % 2 != 0)
+        throw TextError(invalid);
+    std::u16string units;
+    for (std::size_t at = 0; at < bytes.size(); at += 2) {
+        const unsigned char first = bytes[at], second = bytes[at + 1];
+        units += static_cast<char16_t>(big_endian ? first << 8U | second : second << 8U | first);
     }
-    return text;
+    try {
+        return boost::locale::conv::utf_to_utf<char>(units, boost::locale::conv::stop);
+    } catch (const boost::locale::conv::conversion_error &) {
+        throw TextError(invalid);
+    }
 }
 
 } // namespace

@@ -33,6 +33,7 @@ TEST(UserText, RefusalsNameTheCause) {
     EXPECT_EQ(refusal_of_text(std::string(17, 'x')), "is larger than 16 bytes");
     EXPECT_EQ(refusal_of_text("x\0y\0"s), "contains NUL bytes; save it as plain text in UTF-8");
     EXPECT_EQ(refusal_of_text("\xFF\xFEx"), "is not valid UTF-16; save it as UTF-8");
+    EXPECT_EQ(refusal_of_text("\xFF\xFE\x3D\xD8x\0"s), "is not valid UTF-16; save it as UTF-8") << "half a pair";
 }
 
 TEST(UserText, AnEndlessFileIsReadOnlyPastTheLimit) {
