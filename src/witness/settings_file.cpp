@@ -5,10 +5,9 @@
 
 #include "net/addresses.hpp"
 #include "net/host_name.hpp"
+#include "os/setting_line.hpp"
 #include "os/user_text.hpp"
 
-#include <algorithm>
-#include <cctype>
 #include <charconv>
 #include <functional>
 #include <map>
@@ -56,23 +55,6 @@ bool parse_switch(const std::string &text, bool &out) {
 }
 
 bool parse_optional_path(const std::string &text, std::string &out) { return (out = text).empty() || text.starts_with('/'); }
-
-// The text after "=", without its comment.  As in postgresql.conf, a quoted value may contain # and a doubled quote.
-// Nothing if the closing quote is missing, or is followed by more text.
-std::optional<std::string> parse_value(std::string_view text) {
-    text = os::trim_blanks(text);
-    if (!text.starts_with('\'') && !text.starts_with('"'))
-        return std::string(os::trim_blanks(text.substr(0, text.find('#'))));
-    std::string value;
-    for (std::size_t at = 1; at < text.size(); at++) {
-        if (text[at] == text[0] && (++at == text.size() || text[at] != text[0])) {
-            const std::string_view rest = os::trim_blanks(text.substr(at));
-            return rest.empty() || rest.starts_with('#') ? std::optional(value) : std::nullopt;
-        }
-        value += text[at];
-    }
-    return std::nullopt;
-}
 
 struct Key {
     std::function<bool(WitnessSettings &, const std::string &)> take;
@@ -159,22 +141,18 @@ private:
 
     void take_line(std::string_view line) {
         const std::string_view bare = os::trim_blanks(line.substr(0, line.find('#')));
-        if (bare.empty())
-            return;
         if (bare.starts_with('[') && bare.ends_with(']')) {
             prefix_ = os::trim_blanks(bare.substr(1, bare.size() - 2));
             prefix_ += prefix_.ends_with('.') ? "" : ".";
             return;
         }
-        if (bare.find('=') == std::string_view::npos)
-            return problem("", "syntax error", "Each line is \"key = value\", \"[section]\" or a comment that starts with #.");
-        const std::size_t equals = line.find('=');
-        const std::optional<std::string> value = parse_value(line.substr(equals + 1));
-        if (!value)
-            return problem("", "unbalanced quotes", "Put one pair of quotes around the whole value, or none.");
-        std::string key(os::trim_blanks(line.substr(0, equals)));
-        std::ranges::transform(key, key.begin(), [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
-        take(prefix_ + key, *value);
+        try {
+            if (const std::optional<os::SettingLine> setting = os::parse_setting_line(line, os::Semicolon::is_text))
+                take(prefix_ + setting->name, setting->value);
+        } catch (const os::TextError &error) {
+            problem("", std::string("syntax error: ") + error.what(),
+                    "Each line is \"key = value\", \"[section]\" or a comment that starts with #. A value has one pair of straight quotes, or none.");
+        }
     }
 
     void take(const std::string &name, const std::string &value) {

@@ -6,7 +6,7 @@
 #include "core/version.hpp"
 #include "net/addresses.hpp"
 #include "net/host_name.hpp"
-#include "options_file.hpp"
+#include "os/setting_line.hpp"
 #include "os/user_text.hpp"
 
 #include <boost/algorithm/string/case_conv.hpp>
@@ -271,6 +271,41 @@ Options options_from(const GivenOptions &given) {
     return options;
 }
 
+struct OptionLine : os::SettingLine {
+    std::string place; // such as: line 3 of "router.conf"
+};
+
+std::vector<std::string> lines_of_file(const std::string &path) {
+    constexpr std::size_t bytes_max = 65536;
+    const char *hint = "--config takes a text file that the router's user can read.";
+    try {
+        return os::text_lines(os::read_limited(path, bytes_max), bytes_max);
+    } catch (const os::TextError &error) {
+        throw UsageError("\"" + path + "\" " + error.what(), hint);
+    } catch (const std::system_error &error) {
+        throw UsageError(error.what(), hint);
+    }
+}
+
+// "--Read_Port" is the name "read-port".
+std::vector<OptionLine> read_options_file(const std::string &path) {
+    std::vector<OptionLine> options;
+    for (int number = 0; const std::string &text : lines_of_file(path)) {
+        const std::string place = "line " + std::to_string(++number) + " of \"" + path + "\"";
+        try {
+            if (std::optional<os::SettingLine> line = os::parse_setting_line(text, os::Semicolon::begins_comment)) {
+                std::ranges::replace(line->name, '_', '-');
+                line->name.erase(0, line->name.find_first_not_of('-'));
+                options.push_back({*line, place});
+            }
+        } catch (const os::TextError &error) {
+            throw UsageError("syntax error in " + place + ": " + error.what(),
+                             "Write one \"name = value\" on each line. Put a value with # or ; into straight quotes.");
+        }
+    }
+    return options;
+}
+
 bool is_switched_on(const OptionLine &line) {
     const std::string word = boost::to_lower_copy(line.value);
     const bool is_on = word == "on" || word == "true" || word == "yes" || word == "1";
@@ -285,7 +320,8 @@ void add_options_of_file(const program::options_description &known, GivenOptions
     const std::set<std::string> not_in_file = {"config", "check", "help", "version"};
     program::parsed_options parsed(&known);
     for (const OptionLine &line : read_options_file(path)) {
-        const program::option_description *option = known.find_nothrow(line.name, false);
+        // Boost takes an empty name for the short name of every option.
+        const program::option_description *option = line.name.empty() ? nullptr : known.find_nothrow(line.name, false);
         if (option == nullptr || not_in_file.contains(line.name))
             throw UsageError("unrecognized option \"" + os::excerpt(line.name) + "\" in " + line.place,
                              "Try \"pg_ha_router --help\".");

@@ -33,6 +33,7 @@ TEST(OptionsFile, ACommentIsNoPartOfAName) {
     EXPECT_EQ(options_of_file("zone = north ; near").reads.zone, "north");
     EXPECT_EQ(options_of_file("console-database = admin\t;as before").console_database, "admin");
     EXPECT_EQ(options_of_file("console-database = 'my ; admin'").console_database, "my ; admin");
+    EXPECT_EQ(options_of_file("console-database = 'it''s' ; why").console_database, "it's");
     EXPECT_EQ(options_of_file("key-file = /keys;old/key").key_file, "/keys;old/key");
 }
 
@@ -71,7 +72,8 @@ TEST(OptionsFile, AnAmbiguousLineIsRefused) {
                               "listen_port = 6432",
                               "port 6432",
                               "%include more.ini",
-                              "console-database = 'it''s'"})
+                              "-- = 6432",
+                              "console-database = 'it's'"})
         EXPECT_THROW(options_of_file(lines), UsageError) << lines;
 }
 

@@ -91,7 +91,7 @@ TEST(SettingsFile, EveryMistakeIsNamedWithAHint) {
         {"advertise_adress = a", "unknown key \"advertise_adress\""},
         {"[a b]\nport = 7", "unusable section name"},
         {"no equals sign", "line 6: syntax error"},
-        {"zone = 'a", "line 6: unbalanced quotes"},
+        {"zone = 'a", "line 6: syntax error: unbalanced quotes"},
         {"zone = 'a' b", "unbalanced quotes"},
         {"advertise_address = *", "\"advertise_address\""},
     };
@@ -115,7 +115,7 @@ TEST(SettingsFile, ReadsAFileAsPeopleSaveIt) {
         EXPECT_EQ(parse(text), parse(complete)) << text;
     EXPECT_EQ(parse(with("peers", "PEERS")), parse(complete));
     EXPECT_EQ(parse(complete + "ssl_ca_file = '/it''s#1'")[0].certificate.authorities, "/it's#1");
-    EXPECT_EQ(parse(complete + "ssl_ca_file = /it's#1")[0].certificate.authorities, "/it's") << "as in release 1.1";
+    EXPECT_EQ(parse(complete + "ssl_ca_file = /it's#1")[0].certificate.authorities, "/it's") << "a quote inside a value protects nothing";
 }
 
 TEST(SettingsFile, AnErrorIsShortAndShowsNoSecret) {
