@@ -6,7 +6,6 @@
 #include "curlrc.hpp"
 
 #include <curl/curl.h>
-#include <map>
 #include <memory>
 #include <stdexcept>
 #include <string>
@@ -32,9 +31,8 @@ public:
 
 private:
     template <typename Value> void set(CURLoption option, Value value);
-    void append(CURLoption list, const std::string &item);
-    void append_headers(CURLoption list, const std::string &value);
-    void set_client_certificate(CURLoption file, CURLoption password, const std::string &value);
+    void add_header(const std::string &header);
+    void add_headers(const std::string &value);
     void use_ca_of_environment();
     void restrict_protocols(const std::string &url);
     bool was_accepted() const;
@@ -42,7 +40,7 @@ private:
 
     char error_[CURL_ERROR_SIZE] = "";
     bool has_ca_setting_ = false;
-    std::map<CURLoption, std::shared_ptr<curl_slist>> lists_;
+    std::unique_ptr<curl_slist, void (*)(curl_slist *)> headers_;
     std::unique_ptr<CURL, void (*)(CURL *)> handle_;
 };
 

@@ -108,11 +108,11 @@ $cluster->stop('london');
 
 is(post("http://user:pw\@127.0.0.1:$plain/a?b=[c]"), '0 ', 'it posts, and prints nothing');
 my $request = last_request();
-like(delete $request->{'User-Agent'}, qr{^curl/\d}, 'with the user agent of release 1.1');
+like(delete $request->{'User-Agent'}, qr{^curl/\d}, 'with the user agent of curl');
 is_deeply($request, {
     path => '/a?b=[c]', body => $json, Host => "127.0.0.1:$plain", Accept => '*/*',
     Authorization => 'Basic dXNlcjpwdw==', 'Content-Type' => 'application/json', 'Content-Length' => length $json,
-}, 'and the same headers');
+}, 'and these headers');
 for my $status (301, 302, 307, 308) {
     is(post("$http/status/$status/$http/moved") . last_request()->{path}, '0 /moved', "a $status is followed by POST");
 }
@@ -146,16 +146,18 @@ is(post($behind_proxy, variable => "http_proxy=$http") . last_request()->{path},
     'http_proxy is used');
 PgHaCluster::write_file("$dir/headers", "X-File: two\r\n");
 is(post($behind_proxy, curlrc => <<"END"), '0 ', '.curlrc names a proxy and headers');
-proxy = 127.0.0.1:$plain
-proxy-user = user:pw
+proxy = user:pw\@127.0.0.1:$plain
 -H "X-Token: one"
 header = \@$dir/headers
-silent
 END
 is(join(', ', @{ last_request() }{qw(path Proxy-Authorization X-Token X-File)}),
     "$behind_proxy, Basic dXNlcjpwdw==, one, two", 'which the request has');
 like(post("$http/", curlrc => "header = \@$dir/none"), qr/^26 .*could not open file/,
     'a missing header file is an error');
-is(post("$http/", curlrc => "\ncookie = s3cret"),
-    "0 pg_ha_webhook: ignoring the unsupported option in line 2 of $dir/.curlrc\n", 'another option is reported');
+is(post("$http/", curlrc => "\n$_"),
+    "0 pg_ha_webhook: ignoring the unsupported option in line 2 of $dir/.curlrc;"
+        . " only proxy, header and the options for certificates apply\n", "another option is reported: $_")
+    for 'cookie = s3cret', 'proxy-user = user:s3cret', '-s';
+like(post("$https/", curlrc => "cacert = $ca\n$_ = $dir/none"), qr/^(43|58|82|90) (?!.*unsupported)/s, "$_ applies")
+    for qw(cert crlfile pinnedpubkey);
 done_testing();
