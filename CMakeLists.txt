@@ -232,6 +232,7 @@ if(libpq_include AND libpq_library AND json_include)
   endforeach()
   target_link_libraries(pg_ha_cli PUBLIC pg_ha_client pg_ha_member pg_ha_net pg_ha_routing pg_ha_http ${program_options_library})
   target_link_libraries(pg_ha_cli PUBLIC archive) # decompresses archived WAL
+  target_link_libraries(pg_ha_cli PUBLIC absl_time absl_time_zone)
   target_include_directories(pg_ha_cli SYSTEM PUBLIC ${json_include})
   # Each unit would spend about a third of its time on these.  Only GCC's precompiled headers work with ccache as they are.
   if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)

@@ -23,7 +23,7 @@ server_packages=(
     g++ make cmake ninja-build perl libpq-dev libboost-dev libboost-program-options-dev libssl-dev libprotobuf-dev protobuf-compiler
     nlohmann-json3-dev libjs-dygraphs libidn-dev
 )
-packages=("${server_packages[@]}" libcurl4-openssl-dev libarchive-dev libgtest-dev iproute2 e2fsprogs locales)
+packages=("${server_packages[@]}" libcurl4-openssl-dev libarchive-dev libabsl-dev libgtest-dev iproute2 e2fsprogs locales)
 
 say() { printf '%s\n' "$@"; }
 die() {
@@ -98,7 +98,7 @@ need_debian() {
     command -v dpkg-query >/dev/null && return
     die 2 "this script installs and finds packages on Debian only.  Elsewhere install a C++20 compiler, make, CMake, Ninja," \
         "PostgreSQL $oldest_postgres to $newest_postgres with its server headers, libpq, libcurl, Boost, OpenSSL 3, protobuf, libarchive," \
-        "libidn and nlohmann-json, each with its headers; then run: make && make install"
+        "Abseil, libidn and nlohmann-json, each with its headers; then run: make && make install"
 }
 
 # Those of these packages that this release has.  apt needs a second to answer, so it is asked once.

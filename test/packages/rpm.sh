@@ -161,7 +161,7 @@ remove_rpm() {
 }
 
 check_rpms() {
-    local host libraries='libpq5 libprotobuf-lite32 libarchive13 libcurl4 libidn12'
+    local host libraries='libpq5 libprotobuf-lite32 libarchive13 libabsl20220623 libcurl4 libidn12'
     command -v micromamba >/dev/null || die 2 "--rpm needs micromamba, for conda-forge's PostgreSQL"
     mkdir -p "$logs"
     packages+=(rpm patchelf debootstrap)
