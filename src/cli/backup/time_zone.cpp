@@ -3,22 +3,22 @@
 
 #include "client/failure.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 
-#include <algorithm>
+#include <absl/time/time.h>
+
 #include <cstdlib>
 #include <ctime>
 #include <filesystem>
 #include <map>
+#include <regex>
 #include <set>
-#include <sstream>
-#include <strings.h>
 
 namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::int64_t hour_seconds = 3600;
-constexpr std::int64_t day_seconds = 24 * hour_seconds;
+constexpr std::int64_t day_seconds = 86400;
 constexpr std::int64_t half_year = 182 * day_seconds;
 
 std::string database_directory() {
@@ -31,67 +31,44 @@ struct Rule {
     std::string abbreviation;
 };
 
-// An empty `file` is this host's zone.
-Rule rule_at(const std::string &file, std::int64_t utc) {
-    const char *variable = std::getenv("TZ");
-    const std::optional<std::string> own = variable != nullptr ? std::optional<std::string>(variable) : std::nullopt;
-    if (!file.empty())
-        ::setenv("TZ", (":" + file).c_str(), 1);
-    ::tzset();
-    const std::time_t time = utc;
-    std::tm parts{};
-    Rule rule;
-    if (::localtime_r(&time, &parts) != nullptr)
-        rule = {parts.tm_gmtoff, parts.tm_zone};
-    if (own)
-        ::setenv("TZ", own->c_str(), 1);
-    else
-        ::unsetenv("TZ");
-    ::tzset();
-    return rule;
-}
-
-bool is_same_name(const std::string &one, const std::string &other) {
-    return ::strcasecmp(one.c_str(), other.c_str()) == 0;
-}
-
-// "+1", "+0100", "-03:30"
-std::optional<std::int64_t> parse_offset(const std::string &text) {
-    if (!text.starts_with('+') && !text.starts_with('-'))
-        return std::nullopt;
-    std::string digits = text.substr(1);
-    if (digits.size() > 3 && digits[digits.size() - 3] == ':')
-        digits.erase(digits.size() - 3, 1);
-    if (digits.empty() || digits.size() > 4 || digits.find_first_not_of("0123456789") != std::string::npos)
-        return std::nullopt;
-    const std::int64_t number = std::stoll(digits.size() <= 2 ? digits + "00" : digits);
-    if (number / 100 > 14 || number % 100 >= 60)
-        return std::nullopt;
-    return (number / 100 * hour_seconds + number % 100 * 60) * (text.front() == '-' ? -1 : 1);
-}
-
-// Empty if the database has no such zone.
-std::string find_zone_file(const std::string &name) {
-    std::string path = database_directory();
-    std::istringstream parts(name);
-    for (std::string part; std::getline(parts, part, '/');) {
-        std::error_code ignored;
-        if (!std::filesystem::is_directory(path, ignored))
-            return "";
-        const std::vector<std::string> entries = os::entries(path);
-        const auto found = std::ranges::find_if(entries, [&](const auto &entry) { return is_same_name(entry, part); });
-        if (found == entries.end())
-            return "";
-        path.append("/").append(*found);
+// An empty `name` is this host's zone. Only the C library knows all forms of the variable TZ, such as "JST-9".
+Rule rule_at(const std::string &name, std::int64_t utc) {
+    if (name.empty()) {
+        const std::time_t time = utc;
+        std::tm parts{};
+        ::tzset();
+        return ::localtime_r(&time, &parts) != nullptr ? Rule{parts.tm_gmtoff, parts.tm_zone} : Rule{};
     }
+    absl::TimeZone zone;
+    if (!absl::LoadTimeZone(name, &zone))
+        throw Failure("could not load the time zone \"" + name + "\"");
+    const absl::TimeZone::CivilInfo shown = zone.At(absl::FromUnixSeconds(utc));
+    return {shown.offset, shown.zone_abbr};
+}
+
+// "z", "utc", "+1", "+0100", "gmt-03:30"
+std::optional<std::int64_t> parse_offset(const std::string &text) {
+    std::smatch part;
+    if (!std::regex_match(text, part, std::regex(R"(z|(?:utc|gmt)?(?:([+-])(0?\d|1[0-4])(?::?([0-5]\d))?)?)")))
+        return std::nullopt;
+    const std::int64_t minutes = std::stoll("0" + part.str(2)) * 60 + std::stoll("0" + part.str(3));
+    return minutes * (part[1] == "-" ? -60 : 60);
+}
+
+// "Europe/Paris" for "europe/paris". Empty if the database has no such zone.
+std::string find_zone(const std::string &name) {
+    const std::string directory = database_directory();
     std::error_code ignored;
-    return std::filesystem::is_regular_file(path, ignored) && os::read_text(path).starts_with("TZif") ? path : "";
+    for (const auto &file : std::filesystem::recursive_directory_iterator(directory, ignored))
+        if (std::string zone = file.path().lexically_relative(directory); os::lower_case(zone) == name)
+            return zone;
+    return "";
 }
 
 // The offset that the abbreviation has in the zone, in the summer or winter before `now`.
 std::optional<std::int64_t> meaning_in(const std::string &zone, const std::string &abbreviation, std::int64_t now) {
     for (const std::int64_t time : {now, now - half_year / 2, now - half_year, now - half_year * 3 / 2})
-        if (const Rule rule = rule_at(zone, time); is_same_name(rule.abbreviation, abbreviation))
+        if (const Rule rule = rule_at(zone, time); os::lower_case(rule.abbreviation) == abbreviation)
             return rule.offset;
     return std::nullopt;
 }
@@ -101,13 +78,10 @@ std::map<std::int64_t, std::vector<std::string>> meanings_of(const std::string &
     if (const std::optional<std::int64_t> own = meaning_in("", abbreviation, now))
         return {{*own, {""}}};
     std::map<std::int64_t, std::vector<std::string>> meanings;
-    std::istringstream lines(os::read_text(database_directory() + "/zone1970.tab"));
-    for (std::string line; std::getline(lines, line);) {
-        std::string countries;
-        std::string coordinates;
-        std::string zone;
-        if (line.starts_with('#') || !(std::istringstream(line) >> countries >> coordinates >> zone))
+    for (const std::string &line : os::lines_of(os::read_text(database_directory() + "/zone1970.tab"))) {
+        if (line.starts_with('#'))
             continue;
+        const std::string zone = os::split(line, '\t').at(2);
         if (const std::optional<std::int64_t> offset = meaning_in(zone, abbreviation, now))
             meanings[*offset].push_back(zone);
     }
@@ -123,25 +97,19 @@ void check_season(const std::string &abbreviation, const std::string &zone, std:
                       "Replace it with " + format_offset(offset) + " or " + format_offset(shown.offset) + ".");
 }
 
-std::string upper_case(std::string text) {
-    for (char &c : text)
-        c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
-    return text;
-}
-
 } // namespace
 
 TimeZone TimeZone::named(const std::string &name, std::int64_t now) {
     TimeZone zone;
-    const std::string offset = name.starts_with("utc") || name.starts_with("gmt") ? name.substr(3) : name;
-    zone.offset_ = offset.empty() || name == "z" ? 0 : parse_offset(offset);
-    zone.file_ = name.find('/') != std::string::npos ? find_zone_file(name) : "";
-    if (zone.offset_ || !zone.file_.empty())
+    zone.offset_ = parse_offset(name);
+    zone.name_ = name.find('/') != std::string::npos ? find_zone(name) : "";
+    if (zone.offset_ || !zone.name_.empty())
         return zone;
     const auto meanings = meanings_of(name, now);
     if (meanings.empty())
         throw Failure("\"" + name + "\" is not a date, a time or a time zone");
-    zone.abbreviation_ = upper_case(name);
+    for (const unsigned char c : name)
+        zone.abbreviation_ += static_cast<char>(std::toupper(c));
     zone.offset_ = meanings.begin()->first;
     zone.users_ = meanings.begin()->second;
     if (meanings.size() == 1)
@@ -152,7 +120,7 @@ TimeZone TimeZone::named(const std::string &name, std::int64_t now) {
     throw Failure("the time zone " + zone.abbreviation_ + " is ambiguous", "Replace it with " + choices + ".");
 }
 
-std::int64_t TimeZone::offset_at(std::int64_t utc) const { return offset_ ? *offset_ : rule_at(file_, utc).offset; }
+std::int64_t TimeZone::offset_at(std::int64_t utc) const { return offset_ ? *offset_ : rule_at(name_, utc).offset; }
 
 std::int64_t TimeZone::to_utc(std::int64_t wall) const {
     const std::set<std::int64_t> nearby = {offset_at(wall - day_seconds), offset_at(wall + day_seconds)};
@@ -175,10 +143,8 @@ std::int64_t TimeZone::to_utc(std::int64_t wall) const {
 }
 
 std::string format_offset(std::int64_t offset) {
-    const auto two_digits = [](std::int64_t number) { return (number < 10 ? "0" : "") + std::to_string(number); };
-    const std::int64_t minutes = std::abs(offset) / 60;
-    return (offset < 0 ? "-" : "+") + two_digits(minutes / 60) +
-           (minutes % 60 == 0 ? "" : ":" + two_digits(minutes % 60));
+    const std::string text = absl::FormatTime("%Ez", absl::UnixEpoch(), absl::FixedTimeZone(static_cast<int>(offset)));
+    return text.ends_with(":00") ? text.substr(0, 3) : text;
 }
 
 } // namespace pg_ha::cli

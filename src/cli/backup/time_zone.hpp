@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Time zones, from the system's database. All times and offsets are in seconds. The C library takes a zone only from
-// the variable TZ, so no other thread may run meanwhile.
+// Time zones, from the system's database. All times and offsets are in seconds.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +24,7 @@ public:
     [[nodiscard]] std::int64_t to_utc(std::int64_t wall) const;
 
 private:
-    std::string file_;
+    std::string name_;
     std::optional<std::int64_t> offset_;
     std::string abbreviation_;
     std::vector<std::string> users_; // the zones that have this abbreviation

@@ -105,6 +105,12 @@ TEST_F(TargetTimeTest, ReadsAnAbbreviationAsThisHostUsesIt) {
     EXPECT_EQ(read_time("2026-10-25 02:30 CEST"), "2026-10-25 02:30:00+02");
 }
 
+TEST_F(TargetTimeTest, KnowsRulesThatNoFileListsByDate) {
+    EXPECT_EQ(read_time("2050-07-01 14:05 Europe/Paris", "UTC"), "2050-07-01 12:05:00+00");
+    EXPECT_EQ(read_time("2026-07-01 14:05", "CET-1CEST,M3.5.0,M10.5.0/3"), "2026-07-01 14:05:00+02");
+    EXPECT_NE(read_time("2050-03-27 02:30 Europe/Paris").find("skipped"), std::string::npos);
+}
+
 TEST_F(TargetTimeTest, RefusesAnAbbreviationOfTheOtherSeasonOnAnyHost) {
     EXPECT_EQ(read_time("2026-07-01 14:05 CEST", "UTC"), "2026-07-01 12:05:00+00");
     EXPECT_TRUE(read_time("2026-07-01 14:05 CET", "UTC").ends_with("showed CEST / Replace it with +01 or +02."));
