@@ -2,16 +2,17 @@
 #include "target_time.hpp"
 
 #include "client/failure.hpp"
-#include "os/user_text.hpp"
+#include "os/strings.hpp"
 #include "time_zone.hpp"
 
+#include <absl/time/time.h>
+
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstdlib>
-#include <deque>
+#include <ctime>
 #include <optional>
-#include <sstream>
+#include <regex>
 #include <string_view>
 #include <vector>
 
@@ -24,84 +25,42 @@ namespace chrono = std::chrono;
 constexpr std::int64_t minute = 60;
 constexpr std::int64_t hour = 60 * minute;
 constexpr std::int64_t day = 24 * hour;
-constexpr const char *digit_set = "0123456789";
+constexpr int no_year = -9999;
 constexpr const char *examples = R"(Examples: "2026-12-27 14:05", "2026-12-27T13:05:00Z", "yesterday 2pm", )"
                                  R"("10 minutes ago", "latest".)";
-constexpr std::array<std::string_view, 12> month_names = {"january",   "february", "march",    "april",
-                                                          "may",       "june",     "july",     "august",
-                                                          "september", "october",  "november", "december"};
-constexpr std::array<std::string_view, 7> weekday_names = {"sunday",   "monday", "tuesday", "wednesday",
-                                                           "thursday", "friday", "saturday"};
 
 [[noreturn]] void refuse(const std::string &why, const std::string &hint = examples) {
     throw Failure(why, hint, exit_misused);
 }
 
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-
-bool is_number(std::string_view text) { return !text.empty() && std::ranges::all_of(text, is_digit); }
-
-int to_int(std::string_view digits) { return std::stoi(std::string(digits)); }
-
-std::string padded(std::int64_t number, std::size_t width) {
-    const std::string digits = std::to_string(number);
-    return std::string(width - std::min(width, digits.size()), '0') + digits;
-}
-
-// Removes the leading characters that are in `set`, and returns them.
-std::string take(std::string &text, const char *set) {
-    std::string taken = text.substr(0, text.find_first_not_of(set));
-    text.erase(0, taken.size());
-    return taken;
-}
-
-bool skip(std::string &text, std::string_view prefix) {
-    const bool found = text.starts_with(prefix);
-    text.erase(0, found ? prefix.size() : 0);
-    return found;
-}
-
-template <std::size_t N> std::optional<int> index_of(const std::array<std::string_view, N> &names, std::string word) {
-    if (word.ends_with('.'))
-        word.pop_back();
-    const auto found = std::ranges::find_if(names, [&](auto name) { return name.starts_with(word); });
-    return word.size() < 3 || found == names.end() ? std::nullopt : std::optional<int>(found - names.begin());
-}
-
-WallTime fraction_of(const std::string &digits) { return to_int((digits + "000000").substr(0, 6)); }
-
-// Chat programs and word processors replace blanks, quotation marks and hyphens, and add invisible marks.
-std::string with_ascii_punctuation(std::string text) {
-    const auto replace = [&text](std::initializer_list<std::string_view> signs, const char *plain) {
-        for (const std::string_view sign : signs)
-            for (std::size_t at = 0; (at = text.find(sign)) != std::string::npos;)
-                text.replace(at, sign.size(), plain);
-    };
-    replace({"\t", "\u00A0", "\u2009", "\u202F", "\u2018", "\u2019", "\u201C", "\u201D", "`"}, " ");
-    replace({"\u2010", "\u2011", "\u2013", "\u2212"}, "-");
-    replace({"\u200B", "\u200E", "\uFEFF"}, "");
-    return text;
-}
-
-// Lower case, with one blank between words. Of a line from PostgreSQL's log, only the time stamp remains.
+// Returns lower-case words with one blank between them, in the spellings that the formats below expect.
 std::string normalized(const std::string &typed) {
-    std::string text(os::trim_blanks(with_ascii_punctuation(typed)));
-    text.erase(std::min(text.size(), text.find(" [")));
-    for (std::size_t i = 0; i < text.size(); i++) {
-        char &c = text[i];
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-        const bool is_between_digits = i > 0 && is_digit(text[i - 1]) && is_digit(text[i + 1]);
-        if (c == ',' && is_between_digits && i > 5 && text[i - 3] == ':' && text[i - 6] == ':')
-            c = '.';
-        else if (c == ',' || c == '\'' || c == '"' || ((c == 't' || c == '_') && is_between_digits))
-            c = ' ';
-    }
-    std::istringstream words(text);
-    std::string result;
-    for (std::string word; words >> word;)
-        result.append(result.empty() ? "" : " ").append(word);
-    return result;
+    static const std::vector<std::pair<const char *, const char *>> replacements = {
+        // Chat programs and word processors replace blanks, quotation marks and hyphens, and add invisible marks.
+        {"\\s|['\"`]|\u00A0|\u2009|\u202F|\u2018|\u2019|\u201C|\u201D", " "},
+        {"\u2010|\u2011|\u2013|\u2212", "-"},
+        {"\u200B|\u200E|\uFEFF", ""},
+        {R"((:\d\d:\d\d),(?=\d))", "$1."},
+        {R"((\d)[t_](?=\d))", "$1 "},
+        {R"(\b(\d{4})(\d\d)(\d\d)[- ](?=\d))", "$1-$2-$3 "},
+        {R"((-\d\d \d\d)(\d\d)(\d\d))", "$1:$2:$3"},
+        {R"((\d)[./](\w{1,9})[./](?=\d))", "$1-$2-"},
+        {R"(([ap])\.m\.?)", "$1m"},
+        {R"((:\d\d(?=[a-z+-])|[ap]m(?=[+-])))", "$1 "},
+        {R"((\d)(st|nd|rd|th)\b)", "$1"},
+        {R"(,|\. |\b(at|on|of|last)\b)", " "},
+        {R"(\bnoon\b)", "12:00"},
+        {R"((utc|gmt) (?=[+-]))", "$1"},
+        {" +", " "},
+    };
+    // Of a line from PostgreSQL's log, only the time stamp remains.
+    std::string text = os::lower_case(typed.substr(0, typed.find(" [")));
+    for (const auto &[pattern, plain] : replacements)
+        text = std::regex_replace(text, std::regex(pattern), plain);
+    return os::trim(text);
 }
+
+WallTime fraction_of(const std::string &digits) { return std::stoi((digits + "000000").substr(0, 6)); }
 
 std::int64_t unit_seconds(const std::string &unit) {
     static const std::vector<std::pair<std::string_view, std::int64_t>> units = {
@@ -121,38 +80,56 @@ std::int64_t unit_seconds(const std::string &unit) {
 WallTime parse_duration(std::string text) {
     constexpr double seconds_max = 1000.0 * 365 * day;
     double seconds = 0;
-    while (!text.empty()) {
-        skip(text, "and ");
-        const std::string amount = skip(text, "a ") || skip(text, "an ") ? "1" : take(text, "0123456789.");
-        char *end = nullptr;
-        const double count = std::strtod(amount.c_str(), &end);
-        if (amount.empty() || *end != '\0')
+    const std::regex amount(R"(^(?:and )?(?:an? |(\d+\.?\d*|\.\d+) ?)([a-z]*) ?)");
+    for (std::smatch part; !text.empty(); text = part.suffix()) {
+        if (!std::regex_search(text, part, amount))
             refuse("it needs a number before each unit");
-        skip(text, " ");
-        seconds += count * static_cast<double>(unit_seconds(take(text, "abcdefghijklmnopqrstuvwxyz")));
-        skip(text, " ");
+        const double count = part[1].matched ? std::strtod(part.str(1).c_str(), nullptr) : 1;
+        seconds += count * static_cast<double>(unit_seconds(part[2]));
     }
     return static_cast<WallTime>(std::min(seconds, seconds_max) * one_second);
+}
+
+std::string format_wall(const char *format, chrono::microseconds wall) {
+    return absl::FormatTime(format, absl::FromUnixMicros(wall.count()), absl::UTCTimeZone());
+}
+
+// Reads whole words at the start of `text` in the first of these formats that fits, and removes them. A field that the
+// format lacks is 0, but the year is no_year.
+std::optional<std::tm> take(std::string &text, std::initializer_list<const char *> formats) {
+    for (const char *format : formats) {
+        std::tm fields{};
+        fields.tm_year = no_year;
+        if (const char *end = ::strptime(text.c_str(), format, &fields); end != nullptr && (*end == ' ' || *end == 0)) {
+            text = os::trim(end);
+            return fields;
+        }
+    }
+    return std::nullopt;
 }
 
 // A date, a time of day and a zone, in any order.
 class CalendarTime {
 public:
-    explicit CalendarTime(const std::string &text) {
-        std::istringstream words(text);
-        for (std::string word; words >> word;)
-            words_.push_back(word);
-        for (; next_ < words_.size(); next_++)
-            read_word(words_[next_]);
+    explicit CalendarTime(std::string text) {
+        // strptime() would accept one digit and leap seconds, and it knows no fraction.
+        if (std::regex_search(text, std::regex(R"(:(?![0-5]\d))")))
+            refuse("minutes and seconds have two digits, from 00 to 59");
+        if (std::smatch part; std::regex_search(text, part, std::regex(R"((:\d\d:\d\d)\.(\d+))"))) {
+            fraction_ = fraction_of(part[2]);
+            text = part.format("$`$1 $'");
+        }
+        while (!text.empty())
+            read_part(text);
     }
 
     [[nodiscard]] WallTime instant(WallTime now) const {
-        if (!hour_)
+        if (!clock_)
             refuse("it is ambiguous without a time of day", "Add one, such as 00:00 or 23:59:59.");
         const TimeZone zone = zone_.empty() ? TimeZone() : TimeZone::named(zone_, now / one_second);
         const std::int64_t today = (now / one_second + zone.offset_at(now / one_second)) / day;
         const std::int64_t wall = days(chrono::sys_days(chrono::days(today))).time_since_epoch().count() * day +
-                                  hour_of_day() * hour + minute_ * minute + second_;
+                                  clock_->tm_hour * hour + clock_->tm_min * minute + clock_->tm_sec;
         return zone.to_utc(wall) * one_second + fraction_;
     }
 
@@ -163,118 +140,59 @@ private:
         part = value;
     }
 
-    void read_word(const std::string &word) {
-        if (word == "at" || word == "on" || word == "of" || word == "last")
-            return;
+    void read_part(std::string &text) {
+        const std::string word = text.substr(0, text.find(' '));
+        if (const auto clock = take(text, {"%I:%M:%S %p", "%I:%M %p", "%I %p", "%H:%M:%S", "%H:%M"}))
+            set_once(clock_, *clock, "time of day");
+        else if (const auto date = take(text, {"%Y-%m-%d", "%Y-%b-%d", "%d-%b-%Y", "%b %d", "%d %b"}))
+            set_date(*date);
+        else if (const auto either = take(text, {"%d-%m-%Y", "%m-%d-%Y"}))
+            set_date(unambiguous(*either));
+        else if (const auto year = take(text, {"%Y"}))
+            set_once(year_, year->tm_year + 1900, "year");
+        else if (const auto weekday = take(text, {"%a"}))
+            set_once(weekday_, *weekday, "day");
+        else if (take(text, {"today", "yesterday"}))
+            set_once(days_back_, word == "today" ? 0 : 1, "day");
+        else
+            take_zone(text, word);
+    }
+
+    void take_zone(std::string &text, const std::string &word) {
         if (word == "midnight")
             refuse("\"midnight\" is ambiguous", "Write 00:00 for the start of a day, or 23:59:59 for its end.");
-        if (word == "noon")
-            set_once(hour_, 12, "time of day");
-        else if (word == "today" || word == "yesterday")
-            set_once(days_back_, word == "today" ? 0 : 1, "day");
-        else if (const std::optional<bool> is_pm = meridiem(word))
-            set_once(is_pm_, *is_pm, "am or pm");
-        else if (const std::optional<int> month = index_of(month_names, word))
-            set_once(month_, *month + 1, "month");
-        else if (const std::optional<int> weekday = index_of(weekday_names, word))
-            set_once(weekday_, *weekday, "day");
-        else if (is_digit(word.front()))
-            read_numbers(word);
-        else if (zone_.empty() || ((zone_ == "utc" || zone_ == "gmt") && (word[0] == '+' || word[0] == '-')))
-            zone_ += word;
-        else
-            refuse("\"" + zone_ + " " + word + "\" is not a date, a time or a time zone");
-    }
-
-    static std::optional<bool> meridiem(std::string word) {
-        std::erase(word, '.');
-        return word == "am" || word == "pm" ? std::optional(word == "pm") : std::nullopt;
-    }
-
-    void read_numbers(const std::string &word) {
-        std::string rest = word;
-        const std::string first = take(rest, digit_set);
-        const bool precedes_meridiem = rest.empty() && next_ + 1 < words_.size() && meridiem(words_[next_ + 1]);
-        const bool is_ordinal = rest == "st" || rest == "nd" || rest == "rd" || rest == "th" || rest == ".";
-        if (first.size() <= 2 && (rest.starts_with(':') || meridiem(rest) || precedes_meridiem)) {
-            read_clock(first, rest);
-        } else if (first.size() == 6 && day_) {
-            read_clock(first.substr(0, 2), ":" + first.substr(2, 2) + ":" + first.substr(4) + rest);
-        } else if (first.size() == 8 && (rest.empty() || rest.starts_with('-'))) {
-            set_date(first.substr(0, 4), to_int(first.substr(4, 2)), to_int(first.substr(6)));
-            if (rest.size() > 1)
-                words_.push_back(rest.substr(1));
-        } else if (first.size() == 4 && rest.empty() && month_) {
-            set_once(year_, to_int(first), "year");
-        } else if (first.size() <= 2 && (rest.empty() || is_ordinal)) {
-            set_once(day_, to_int(first), "day");
-        } else {
-            read_date(word);
-        }
-    }
-
-    void read_clock(const std::string &hours, std::string rest) {
-        set_once(hour_, to_int(hours), "time of day");
-        for (int *part : {&minute_, &second_}) {
-            if (!skip(rest, ":"))
-                break;
-            const std::string digits = take(rest, digit_set);
-            if (digits.size() != 2 || (*part = to_int(digits)) >= 60)
-                refuse("minutes and seconds have two digits, from 00 to 59");
-            if (part == &second_ && skip(rest, "."))
-                fraction_ = fraction_of(take(rest, digit_set));
-        }
-        if (!rest.empty())
-            words_.push_back(rest);
-    }
-
-    void read_date(const std::string &word) {
-        std::vector<std::string> parts(1);
-        for (const char c : word) {
-            if (c == '-' || c == '/' || c == '.')
-                parts.emplace_back();
-            else
-                parts.back() += c;
-        }
-        const std::optional<int> month = parts.size() == 3 ? index_of(month_names, parts[1]) : std::nullopt;
-        if (month)
-            parts[1] = std::to_string(*month + 1);
-        if (parts.size() != 3 || !std::ranges::all_of(parts, [](auto &p) { return is_number(p) && p.size() <= 4; }))
+        if (std::regex_match(word, std::regex(R"(\d+(:.*|[ap]m))")))
+            refuse("the hour is from 0 to 23, or with am or pm from 1 to 12");
+        if (word.front() >= '0' && word.front() <= '9')
             refuse("\"" + word + "\" is neither a complete date nor a time of day");
-        const int first = to_int(parts[0]);
-        const int second = to_int(parts[1]);
-        if (parts[0].size() == 4)
-            set_date(parts[0], second, to_int(parts[2]));
-        else if (parts[2].size() != 4)
-            refuse("the date " + word + " is ambiguous without a four-digit year", "Write it as YYYY-MM-DD.");
-        else if (month || first > 12 || first == second)
-            set_date(parts[2], second, first);
-        else if (second > 12)
-            set_date(parts[2], first, second);
-        else
-            refuse("the date " + word + " is ambiguous: the day or the month may come first",
-                   "Write " + parts[2] + "-" + padded(second, 2) + "-" + padded(first, 2) + " or " + parts[2] + "-" +
-                       padded(first, 2) + "-" + padded(second, 2) + ".");
+        if (!zone_.empty())
+            refuse("\"" + zone_ + " " + word + "\" is not a date, a time or a time zone");
+        zone_ = word;
+        text = os::trim(text.substr(word.size()));
     }
 
-    void set_date(const std::string &year, int month, int day_of_month) {
-        set_once(year_, to_int(year), "date");
-        set_once(month_, month, "date");
-        set_once(day_, day_of_month, "date");
+    // For a date that ends with its year.
+    static std::tm unambiguous(const std::tm &date) {
+        if (date.tm_mday > 12 || date.tm_mday == date.tm_mon + 1)
+            return date;
+        const int year = date.tm_year + 1900;
+        refuse("the date is ambiguous: the day or the month may come first",
+               "Write " + absl::FormatCivilTime(absl::CivilDay(year, date.tm_mon + 1, date.tm_mday)) + " or " +
+                   absl::FormatCivilTime(absl::CivilDay(year, date.tm_mday, date.tm_mon + 1)) + ".");
     }
 
-    [[nodiscard]] int hour_of_day() const {
-        const int typed = hour_.value_or(0);
-        if (is_pm_ ? typed < 1 || typed > 12 : typed > 23)
-            refuse(is_pm_ ? "with am or pm, the hour is from 1 to 12" : "the hour is from 0 to 23");
-        return is_pm_ ? typed % 12 + (*is_pm_ ? 12 : 0) : typed;
+    void set_date(const std::tm &date) {
+        set_once(date_, chrono::month(date.tm_mon + 1) / date.tm_mday, "date");
+        if (date.tm_year != no_year)
+            set_once(year_, date.tm_year + 1900, "year");
     }
 
     [[nodiscard]] chrono::sys_days date(chrono::sys_days today) const {
-        if (!month_ || !day_ || days_back_)
+        if (!date_ || days_back_)
             refuse("a date needs one day and one month");
-        const chrono::month_day in_year{chrono::month(std::min(*month_, 13)), chrono::day(std::min(*day_, 32))};
-        chrono::year_month_day result = (year_ ? chrono::year(*year_) : chrono::year_month_day(today).year()) / in_year;
+        if (year_ && *year_ < 1000)
+            refuse("the date is ambiguous without a four-digit year", "Write it as YYYY-MM-DD.");
+        chrono::year_month_day result = (year_ ? chrono::year(*year_) : chrono::year_month_day(today).year()) / *date_;
         if (!year_ && result > today)
             result -= chrono::years(1);
         if (!result.ok() || result.year() < chrono::year(1971))
@@ -283,39 +201,26 @@ private:
     }
 
     [[nodiscard]] chrono::sys_days days(chrono::sys_days today) const {
-        const bool has_date = month_ || day_;
+        const bool has_date = date_ || year_;
         const chrono::sys_days result = has_date ? date(today) : today - chrono::days(days_back_.value_or(0));
         if (!weekday_)
             return result;
-        const chrono::days back = chrono::weekday(result) - chrono::weekday(*weekday_);
+        const chrono::days back = chrono::weekday(result) - chrono::weekday(weekday_->tm_wday);
         if (has_date || days_back_) {
             if (back.count() != 0)
-                refuse("that date is not a " + std::string(weekday_names.at(*weekday_)));
+                refuse("that date is not a " + os::lower_case(format_wall("%A", (result - back).time_since_epoch())));
         } else if (back.count() == 0) {
             refuse("the weekday is ambiguous: it may be today or a week ago", R"(Write "today" or the date.)");
         }
         return result - back;
     }
 
-    std::deque<std::string> words_; // reading a word may append its rest
-    std::size_t next_ = 0;
-    std::optional<int> year_, month_, day_, weekday_, days_back_, hour_;
-    std::optional<bool> is_pm_;
-    int minute_ = 0;
-    int second_ = 0;
+    std::optional<std::tm> clock_, weekday_;
+    std::optional<chrono::month_day> date_;
+    std::optional<int> year_, days_back_;
     WallTime fraction_ = 0;
     std::string zone_;
 };
-
-// Seconds since 1970 have ten digits, unlike all other numbers in a time.
-std::optional<WallTime> parse_epoch(std::string text) {
-    skip(text, "@");
-    const std::string seconds = take(text, digit_set);
-    const std::string fraction = skip(text, ".") ? take(text, digit_set) : "";
-    if (seconds.size() != 10 || !text.empty())
-        return std::nullopt;
-    return std::stoll(seconds) * one_second + fraction_of(fraction);
-}
 
 WallTime parse_instant(const std::string &text, WallTime now) {
     constexpr std::string_view ago = " ago";
@@ -323,15 +228,10 @@ WallTime parse_instant(const std::string &text, WallTime now) {
         return now;
     if (text.ends_with(ago))
         return now - parse_duration(text.substr(0, text.size() - ago.size()));
-    const std::optional<WallTime> epoch = parse_epoch(text);
-    return epoch ? *epoch : CalendarTime(text).instant(now);
-}
-
-std::string format_wall(std::int64_t wall) {
-    const chrono::year_month_day date{chrono::sys_days(chrono::days(wall / day))};
-    return padded(static_cast<int>(date.year()), 4) + "-" + padded(static_cast<unsigned>(date.month()), 2) + "-" +
-           padded(static_cast<unsigned>(date.day()), 2) + " " + padded(wall % day / hour, 2) + ":" +
-           padded(wall % hour / minute, 2) + ":" + padded(wall % minute, 2);
+    // Seconds since 1970 have ten digits, unlike all other numbers in a time.
+    if (std::smatch part; std::regex_match(text, part, std::regex(R"(@?(\d{10})(?:\.(\d*))?)")))
+        return std::stoll(part[1]) * one_second + fraction_of(part[2]);
+    return CalendarTime(text).instant(now);
 }
 
 std::string format_age(std::int64_t seconds) {
@@ -366,14 +266,13 @@ TargetTime parse_target_time(const std::string &text, WallTime now) {
 
 std::string format_instant(WallTime instant) {
     const std::int64_t offset = TimeZone().offset_at(instant / one_second);
-    std::string fraction = "." + padded(instant % one_second, 6);
-    fraction.erase(fraction.find_last_not_of(".0") + 1);
-    return format_wall(instant / one_second + offset) + fraction + format_offset(offset);
+    return format_wall("%F %H:%M:%E*S", chrono::microseconds(instant + offset * one_second)) + format_offset(offset);
 }
 
 std::string describe_instant(WallTime instant, WallTime now) {
     const bool is_utc = TimeZone().offset_at(instant / one_second) == 0;
-    return format_instant(instant) + " (" + (is_utc ? "" : format_wall(instant / one_second) + " UTC, ") +
+    return format_instant(instant) + " (" +
+           (is_utc ? "" : format_wall("%F %T", chrono::microseconds(instant)) + " UTC, ") +
            format_age(std::abs(now - instant) / one_second) +
            (instant > now ? " ahead of this host's clock)" : " ago)");
 }
