@@ -3,6 +3,7 @@
 // The syntax and the locations are those that the manual of curl describes under --config.
 #include "curlrc.hpp"
 
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 
 #include <algorithm>
@@ -52,8 +53,11 @@ std::vector<std::string> read_curl_file(const std::string &path) {
 std::vector<CurlrcOption> parse_curlrc(const std::vector<std::string> &lines) {
     std::vector<CurlrcOption> options;
     int number = 0;
-    for (const std::string &line : lines) {
+    for (std::string line : lines) {
         ++number;
+        // Text from a web page has no-break spaces.
+        for (std::size_t at = 0; (at = line.find("\u00A0")) != std::string::npos;)
+            line.replace(at, 2, " ");
         std::string_view rest = os::trim_blanks(line);
         if (rest.empty() || rest.starts_with('#'))
             continue;
@@ -63,7 +67,7 @@ std::vector<CurlrcOption> parse_curlrc(const std::vector<std::string> &lines) {
         const std::string_view name = rest.substr(0, is_short ? 1 : rest.find_first_of(separators));
         rest.remove_prefix(name.size());
         skip_any_of(rest, separators);
-        options.push_back({number, std::string(name), value_at(rest)});
+        options.push_back({number, is_short ? std::string(name) : os::lower_case(std::string(name)), value_at(rest)});
     }
     return options;
 }

@@ -29,9 +29,8 @@ void apply_curlrc(Request &request, bool quiet) {
         return;
     // The line may hold a secret, so only its number is reported.
     for (const CurlrcOption &option : parse_curlrc(read_curl_file(path)))
-        if (!request.apply(option))
-            report(quiet, "ignoring the unsupported option in line " + std::to_string(option.line) + " of " + path +
-                              "; only proxy, header and the options for certificates apply");
+        if (const std::string cause(request.apply(option)); !cause.empty())
+            report(quiet, "ignoring line " + std::to_string(option.line) + " of " + path + ": " += cause);
 }
 
 } // namespace

@@ -69,13 +69,16 @@ void Request::add_headers(const std::string &value) {
             add_header(std::string(header));
 }
 
-bool Request::apply(const CurlrcOption &option) {
+std::string_view Request::apply(const CurlrcOption &option) {
     const auto alias = long_names.find(option.name);
     const std::string_view name = alias != long_names.end() ? alias->second : std::string_view(option.name);
     has_ca_setting_ = has_ca_setting_ || name == "cacert" || name == "capath" || name == "insecure";
     if (const auto text = text_options.find(name); text != text_options.end()) {
         set(text->second, option.value.c_str());
     } else if (name == "header") {
+        // libcurl would silently drop it.
+        if (!option.value.starts_with('@') && option.value.find_first_of(":;") == std::string::npos)
+            return "the header is not \"Name: value\"";
         add_headers(option.value);
     } else if (name == "cert") {
         // The value is FILE or FILE:PASSWORD.
@@ -87,9 +90,9 @@ bool Request::apply(const CurlrcOption &option) {
         set(CURLOPT_SSL_VERIFYHOST, 0L);
         set(CURLOPT_SSL_VERIFYPEER, 0L);
     } else {
-        return false;
+        return "the option is not proxy, header or one for certificates";
     }
-    return true;
+    return "";
 }
 
 void Request::use_ca_of_environment() {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 
 namespace pg_ha::webhook {
 
@@ -23,8 +24,8 @@ class Request {
 public:
     Request();
 
-    // Returns false for an option that is not supported.
-    bool apply(const CurlrcOption &option);
+    // Returns why the option is ignored, or an empty text.
+    std::string_view apply(const CurlrcOption &option);
 
     // Succeeds if the receiver answers with a status below 400.  After a 2xx status, no later error counts.
     void post(const std::string &url, const std::string &json);

@@ -155,9 +155,11 @@ is(join(', ', @{ last_request() }{qw(path Proxy-Authorization X-Token X-File)}),
 like(post("$http/", curlrc => "header = \@$dir/none"), qr/^26 .*could not open file/,
     'a missing header file is an error');
 is(post("$http/", curlrc => "\n$_"),
-    "0 pg_ha_webhook: ignoring the unsupported option in line 2 of $dir/.curlrc;"
-        . " only proxy, header and the options for certificates apply\n", "another option is reported: $_")
+    "0 pg_ha_webhook: ignoring line 2 of $dir/.curlrc: the option is not proxy, header or one for certificates\n",
+    "another option is reported: $_")
     for 'cookie = s3cret', 'proxy-user = user:s3cret', '-s';
-like(post("$https/", curlrc => "cacert = $ca\n$_ = $dir/none"), qr/^(43|58|82|90) (?!.*unsupported)/s, "$_ applies")
+like(post("$http/", curlrc => 'header = s3cret'), qr/^0 .*line 1 .*: the header is not "Name: value"\n\z/,
+    'so is a header without a name');
+like(post("$https/", curlrc => "cacert = $ca\n$_ = $dir/none"), qr/^(43|58|82|90) (?!.*ignoring)/s, "$_ applies")
     for qw(cert crlfile pinnedpubkey);
 done_testing();

@@ -16,8 +16,8 @@ std::string parsed(const std::string &text) {
 }
 
 TEST(Curlrc, AcceptsEachSeparator) {
-    for (const char *line :
-         {"proxy = a:1", "proxy=a:1", "proxy: a:1", "proxy a:1", "  --proxy\ta:1 # b", "proxy=a:1\r"})
+    for (const char *line : {"proxy = a:1", "proxy=a:1", "proxy: a:1", "proxy a:1", "  --proxy\ta:1 # b", "proxy=a:1\r",
+                             "Proxy\u00A0= a:1"})
         EXPECT_EQ(parsed(line), "1[proxy][a:1]") << line;
 }
 
