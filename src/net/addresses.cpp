@@ -3,6 +3,9 @@
 // Addresses as people write them.  Whatever is not clearly an address is refused, never guessed.
 #include "addresses.hpp"
 
+#include "os/strings.hpp"
+#include "os/user_text.hpp"
+
 #include <algorithm>
 #include <arpa/inet.h>
 
@@ -55,16 +58,9 @@ std::optional<Endpoint> parse_endpoint(const std::string &text, std::uint16_t de
 
 std::vector<std::string> split_list(const std::string &text) {
     std::vector<std::string> parts;
-    std::size_t from = 0;
-    while (from <= text.size()) {
-        const std::size_t comma = std::min(text.find(',', from), text.size());
-        const std::size_t first = text.find_first_not_of(" \t\r\n", from);
-        if (first < comma) {
-            const std::size_t last = text.find_last_not_of(" \t\r\n", comma - 1);
-            parts.push_back(text.substr(first, last - first + 1));
-        }
-        from = comma + 1;
-    }
+    for (const std::string &part : os::split(text, ','))
+        parts.emplace_back(os::trim_blanks(os::trim(part)));
+    std::erase(parts, "");
     return parts;
 }
 

@@ -3,6 +3,8 @@
 
 #include "addresses.hpp"
 
+#include "os/strings.hpp"
+
 #include <array>
 #include <unistd.h>
 
@@ -18,10 +20,7 @@ std::string name_of_host(std::string host) {
     if (is_network(host + "/0"))
         std::replace_if(
             host.begin(), host.end(), [](char c) { return c == '.' || c == ':'; }, '-');
-    host = host.substr(0, host.find('.'));
-    for (char &c : host)
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return host;
+    return os::lower_case(host.substr(0, host.find('.')));
 }
 
 } // namespace pg_ha

@@ -5,6 +5,7 @@
 #include "secret.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 
 #include <cerrno>
@@ -38,46 +39,15 @@ void fill_random(void *data, std::size_t size) {
     }
 }
 
-std::string hexadecimal(const SecretKey &bytes) {
-    constexpr char digits[] = "0123456789abcdef";
-    std::string out;
-    for (const std::uint8_t byte : bytes) {
-        out += digits[byte >> 4];
-        out += digits[byte & 15];
-    }
-    return out;
-}
-
-bool digit(char c, std::uint8_t &out) {
-    if (c >= '0' && c <= '9')
-        out = static_cast<std::uint8_t>(c - '0');
-    else if (c >= 'a' && c <= 'f')
-        out = static_cast<std::uint8_t>(c - 'a' + 10);
-    else if (c >= 'A' && c <= 'F')
-        out = static_cast<std::uint8_t>(c - 'A' + 10);
-    else
-        return false;
-    return true;
-}
-
-bool parse_bytes(std::string_view text, std::uint8_t *out) {
-    for (std::size_t i = 0; i < text.size(); i += 2) {
-        std::uint8_t high = 0;
-        std::uint8_t low = 0;
-        if (!digit(text[i], high) || !digit(text[i + 1], low))
-            return false;
-        out[i / 2] = static_cast<std::uint8_t>(high << 4 | low);
-    }
-    return true;
-}
-
 // A word, blanks and that many hexadecimal digits.
 void parse_line(std::string_view line, std::size_t number, std::string_view word, std::size_t digits, std::uint8_t *out) {
     word = os::trim_blanks(word);
     const std::string_view value = line.starts_with(word) ? os::trim_blanks(line.substr(word.size())) : "";
-    if (value.size() != digits || !parse_bytes(value, out))
+    const std::optional<std::string> bytes = os::from_hex(value);
+    if (value.size() != digits || !bytes)
         throw os::TextError("is damaged: line " + std::to_string(number) + " must be \"" + std::string(word) + "\" and " +
                             std::to_string(digits) + " hexadecimal digits");
+    std::copy(bytes->begin(), bytes->end(), out);
 }
 
 std::uint64_t big_endian(const std::uint8_t *bytes) {
@@ -134,7 +104,7 @@ ClusterSecret make_secret() {
 std::string text_of(const ClusterSecret &secret) {
     std::string text = std::string(cluster_word) + to_string(secret.cluster) + "\n";
     for (const SecretKey &key : secret.keys)
-        text += std::string(secret_word) + hexadecimal(key) + "\n";
+        text += std::string(secret_word) + os::to_hex(key) + "\n";
     return text;
 }
 

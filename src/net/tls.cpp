@@ -7,6 +7,8 @@
 
 #include "certificate.hpp"
 
+#include "os/strings.hpp"
+
 #include <openssl/bio.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
@@ -35,13 +37,7 @@ std::string name_of(const SecretKey &key) {
     std::array<unsigned char, 32> digest{};
     if (EVP_Digest(key.data(), key.size(), digest.data(), nullptr, EVP_sha256(), nullptr) != 1)
         throw std::runtime_error("could not set up TLS: " + last_tls_reason());
-    std::string name;
-    for (std::size_t i = 0; i < 8; ++i) {
-        constexpr char digits[] = "0123456789abcdef";
-        name += digits[digest[i] >> 4];
-        name += digits[digest[i] & 15];
-    }
-    return name;
+    return os::to_hex(std::span(digest).first(8));
 }
 
 int bio_write(BIO *bio, const char *data, int size) {

@@ -7,8 +7,7 @@
 #include "os/process.hpp"
 #include "source.hpp"
 #include "member/wal_files.hpp"
-
-#include <sstream>
+#include "os/strings.hpp"
 
 namespace pg_ha::rejoin {
 
@@ -32,8 +31,7 @@ void restore_fork_segment(const RejoinJournal &journal, const std::string &name,
 // The segment in which a timeline ends belongs to the next timeline.
 std::string segment_in_history(const std::string &history, Timeline timeline, Lsn lsn, std::uint64_t segment_bytes) {
     const std::uint64_t number = raw(lsn) / segment_bytes;
-    std::istringstream lines(history);
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(history))
         if (const auto entry = parse_history_line(line.c_str()); entry && number < raw(entry->end) / segment_bytes)
             return segment_name({entry->timeline, number}, segment_bytes);
     return segment_name({timeline, number}, segment_bytes);

@@ -10,6 +10,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "member/wal_files.hpp"
+#include "os/strings.hpp"
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -52,10 +53,7 @@ struct Files {
 std::string hex_sha256(const std::string &text) {
     unsigned char sum[SHA256_DIGEST_LENGTH];
     SHA256(reinterpret_cast<const unsigned char *>(text.data()), text.size(), sum);
-    std::string hex;
-    for (const unsigned char byte : sum)
-        hex += text_of("%02x", byte);
-    return hex;
+    return os::to_hex(sum);
 }
 
 std::string line_of_label(const std::string &directory, const std::string &name) {

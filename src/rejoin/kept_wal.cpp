@@ -5,6 +5,7 @@
 #include "file_lengths.hpp"
 #include "os/files.hpp"
 #include "member/wal_files.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <cstdio>
@@ -38,8 +39,7 @@ std::string must_read(const std::string &path) {
 Position end_on(const Places &places, Timeline timeline, Position own) {
     if (timeline == own.timeline)
         return own;
-    std::istringstream lines(must_read(wal(places) + "/" + history_name(own.timeline)));
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(must_read(wal(places) + "/" + history_name(own.timeline)))) {
         if (const auto read = parse_history_line(line.c_str()); read && read->timeline == timeline)
             return {timeline, read->end};
     }

@@ -3,6 +3,7 @@
 
 #include "encoding.hpp"
 #include "os/descriptor.hpp"
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 
 #include <openssl/crypto.h>
@@ -34,11 +35,10 @@ std::string as_text(const Key &key) { return {key.begin(), key.end()}; }
 
 Key parse_key(std::string_view line, std::size_t number) {
     Key key{};
-    const auto digit = [](char c) { return OPENSSL_hexchar2int(static_cast<unsigned char>(c)); };
-    if (line.size() != 2 * key.size() || std::ranges::any_of(line, [&digit](char c) { return digit(c) < 0; }))
+    const std::optional<std::string> bytes = os::from_hex(line);
+    if (!bytes || bytes->size() != key.size())
         throw os::TextError("is damaged: line " + std::to_string(number) + " must be 64 hexadecimal digits");
-    for (std::size_t i = 0; i < key.size(); i++)
-        key[i] = static_cast<std::uint8_t>(digit(line[2 * i]) << 4 | digit(line[2 * i + 1]));
+    std::ranges::copy(*bytes, key.begin());
     return key;
 }
 
@@ -51,13 +51,9 @@ Key derive_sealing_key(const Key &cluster_secret, std::string_view cluster, std:
 }
 
 std::string key_file_text(const std::vector<Key> &keys) {
-    constexpr std::string_view digits = "0123456789abcdef";
     std::string text;
-    for (const Key &key : keys) {
-        for (const std::uint8_t byte : key)
-            text += {digits[byte >> 4], digits[byte & 15]};
-        text += '\n';
-    }
+    for (const Key &key : keys)
+        text += os::to_hex(key) + '\n';
     return text;
 }
 

@@ -7,6 +7,7 @@
 #include "client/wait.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 
 #include <array>
@@ -212,11 +213,7 @@ bool is_repository_full(const Repository &repository, const PgBackRestError &err
 }
 
 std::vector<std::string> list_names(const Repository &repository, const std::string &directory) {
-    std::istringstream lines(run_pgbackrest(repository, {"repo-ls", {directory}}));
-    std::vector<std::string> names;
-    for (std::string line; std::getline(lines, line);)
-        names.push_back(line);
-    return names;
+    return os::lines_of(run_pgbackrest(repository, {"repo-ls", {directory}}));
 }
 
 FileSizes list_files(const Repository &repository, const std::string &directory) {

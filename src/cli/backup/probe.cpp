@@ -2,11 +2,11 @@
 #include "probe.hpp"
 
 #include "os/process.hpp"
+#include "os/strings.hpp"
 #include "pgbackrest.hpp"
 
 #include <iostream>
 #include <random>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -70,8 +70,7 @@ public:
     }
 
     void remove_all() const {
-        std::istringstream stanzas(run("repo-ls", {"archive"}));
-        for (std::string stanza; std::getline(stanzas, stanza);) {
+        for (const std::string &stanza : os::lines_of(run("repo-ls", {"archive"}))) {
             if (stanza != own_ && !stanza.starts_with(own_ + "-"))
                 continue;
             (void)run("stop", {}, stanza);

@@ -6,10 +6,10 @@
 #include "pgbackrest.hpp"
 #include "member/server_data.hpp"
 #include "member/wal_files.hpp"
+#include "os/strings.hpp"
 #include "resource_managers.hpp"
 
 #include <iostream>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -17,9 +17,8 @@ namespace {
 
 // pgBackRest has written it, and a standby with that setting would not follow a failover.
 void remove_target_timeline(const std::string &file) {
-    std::istringstream lines(os::read_for_edit(file));
     std::string text;
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(os::read_for_edit(file)))
         if (!line.starts_with("recovery_target_timeline"))
             text.append(line).append("\n");
     os::write_file(file, text);

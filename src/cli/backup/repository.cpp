@@ -6,10 +6,10 @@
 #include "driver/state_file.hpp"
 #include "net/repository_transfer.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 
 #include <filesystem>
 #include <iostream>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -99,8 +99,7 @@ std::optional<Repository> read_repository(const std::string &state_directory, co
     if (!is_repository_id(id) || !os::exists(path))
         return std::nullopt;
     Repository repository{state_directory, id, {}};
-    std::istringstream lines(os::read_whole_file(path));
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(os::read_whole_file(path)))
         if (const std::size_t equals = line.find('='); equals != std::string::npos && !line.starts_with('#'))
             repository.options[line.substr(0, equals)] = line.substr(equals + 1);
     return repository;

@@ -2,6 +2,7 @@
 #include "repository_arguments.hpp"
 
 #include "cli/host/programs.hpp"
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 #include "pgbackrest.hpp"
 
@@ -64,10 +65,7 @@ std::string new_repository_id(const std::string &stanza, Which which, const std:
     std::string id = stanza + "-" + std::to_string(time) + "-";
     if (which == Which::second)
         id += second_repository_mark;
-    const SecretKey random = make_secret().keys.front();
-    for (std::size_t i = 0; id.size() < stanza.size() + repository_suffix_size; i++)
-        id += std::string_view("0123456789abcdef")[random.at(i) % 16];
-    return id;
+    return (id + os::to_hex(make_secret().keys.front())).substr(0, stanza.size() + repository_suffix_size);
 }
 
 // With its default timeout, pgBackRest retries a refused connection for minutes before it names the reason.

@@ -3,8 +3,9 @@
 
 #include "pgbackrest.hpp"
 
+#include "os/strings.hpp"
+
 #include <archive.h>
-#include <boost/algorithm/hex.hpp>
 #include <openssl/sha.h>
 
 #include <array>
@@ -15,9 +16,7 @@ namespace pg_ha::cli {
 bool has_checksum_of(const std::string &path, std::span<const unsigned char> segment) {
     std::array<unsigned char, SHA_DIGEST_LENGTH> digest{};
     ::SHA1(segment.data(), segment.size(), digest.data());
-    std::string digits;
-    boost::algorithm::hex_lower(digest.begin(), digest.end(), std::back_inserter(digits));
-    return path.find(digits) != std::string::npos;
+    return path.find(os::to_hex(digest)) != std::string::npos;
 }
 
 std::vector<unsigned char> read_stored_segment(const Repository &repository, const std::string &path,

@@ -6,6 +6,7 @@
 #include "os/files.hpp"
 #include "pgbackrest.hpp"
 #include "member/wal_files.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <iomanip>
@@ -105,8 +106,7 @@ std::string history_file_name(std::uint32_t timeline) {
 
 std::vector<TimelineFork> parse_history(const std::string &text) {
     std::vector<TimelineFork> forks;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(text)) {
         if (const std::optional<HistoryLine> parsed = parse_history_line(line.c_str()))
             forks.push_back({raw(parsed->timeline), raw(parsed->end)});
         else if (line == restore_mark && !forks.empty())

@@ -3,6 +3,7 @@
 
 #include "client/failure.hpp"
 #include "client/wait.hpp"
+#include "os/strings.hpp"
 #include "reason_codes.hpp"
 
 #include <iostream>
@@ -49,8 +50,7 @@ LostSlots lost_slots(Cluster &cluster, Session &primary, const std::vector<Addre
                 result.is_read = result.is_read || active.contains(slot);
             }
     }
-    for (const std::string &slot : lost)
-        result.names += (result.names.empty() ? "" : ", ") + slot;
+    result.names = os::join(lost, ", ");
     return result;
 }
 

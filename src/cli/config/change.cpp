@@ -4,6 +4,7 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 #include "text.hpp"
 
 #include <chrono>
@@ -15,13 +16,6 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr auto apply_timeout = std::chrono::seconds(30);
-
-std::string comma_list(const std::set<std::string> &items) {
-    std::string text;
-    for (const std::string &item : items)
-        text += (text.empty() ? "" : ", ") + item;
-    return text;
-}
 
 // The live members that have yet to load the version, each with its problem if it reports one.
 std::set<std::string> members_behind(const Answer &members, const std::string &version) {
@@ -51,7 +45,7 @@ Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool wit
         Connection primary = cluster.primary();
         Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_config_members");
         if (const std::set<std::string> behind = members_behind(members, version); !behind.empty())
-            return "it is not yet in effect on " + comma_list(behind);
+            return "it is not yet in effect on " + os::join(behind, ", ");
         outcome = Outcome{std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config"),
                           with_parts ? current_config(cluster).parts : ConfigParts{}};
         return "";
@@ -82,7 +76,7 @@ std::string pending_restarts(const Answer &settings) {
     }
     if (members.empty())
         return "";
-    return "A restart is pending on " + comma_list(members) + " for " + comma_list(names) +
+    return "A restart is pending on " + os::join(members, ", ") + " for " + os::join(names, ", ") +
            ". Run: pg_hactl restart --rolling\n";
 }
 
@@ -102,16 +96,16 @@ int print_effect(Cluster &cluster, const Outcome &outcome, const Intent &intent,
     others += pending_restarts(outcome.settings);
     const Effect effect = examine_effect(cluster, intent, outcome.settings, loaded);
     for (const auto &[remark, where] : effect.remarks)
-        std::cout << "  " << (where.empty() ? "" : comma_list(where) + ": ") << remark << "\n";
+        std::cout << "  " << (where.empty() ? "" : os::join(where, ", ") + ": ") << remark << "\n";
     for (const std::string &hint : effect.hints)
         std::cout << "  HINT:  " << hint << "\n";
     if (!effect.overridden_on.empty()) {
-        std::cout << others << heading << " is stored, but overridden on " << comma_list(effect.overridden_on)
+        std::cout << others << heading << " is stored, but overridden on " << os::join(effect.overridden_on, ", ")
                   << std::endl;
         return exit_failed;
     }
     const bool has_effect = !effect.needs_restart && effect.unchecked_on.empty();
-    std::cout << heading << (has_effect ? " is in effect on " : " is stored on ") << comma_list(loaded) << "\n"
+    std::cout << heading << (has_effect ? " is in effect on " : " is stored on ") << os::join(loaded, ", ") << "\n"
               << others << std::flush;
     return exit_done;
 }

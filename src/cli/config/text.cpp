@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "text.hpp"
 
+#include "os/strings.hpp"
+
 #include <algorithm>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -10,16 +11,10 @@ namespace {
 
 constexpr const char *blanks = " \t\r\n";
 
-std::string trimmed(const std::string &text) {
-    const std::size_t start = text.find_first_not_of(blanks);
-    return start == std::string::npos ? "" : text.substr(start, text.find_last_not_of(blanks) + 1 - start);
-}
-
 // A line that ends in a backslash continues on the next one. Each entry ends in a newline.
 std::vector<std::string> entries_of(const std::string &text) {
     std::vector<std::string> entries;
-    std::istringstream stream(text);
-    for (std::string line; std::getline(stream, line);) {
+    for (const std::string &line : os::lines_of(text)) {
         if (entries.empty() || !entries.back().ends_with("\\\n"))
             entries.emplace_back();
         entries.back() += line + "\n";
@@ -50,7 +45,7 @@ std::string normalized_rule(const std::string &line) {
             rule += ' ';
         }
     }
-    return trimmed(rule);
+    return os::trim(rule);
 }
 
 std::string with_rules(const std::string &rules, const std::vector<std::string> &lines, bool first) {
@@ -60,7 +55,7 @@ std::string with_rules(const std::string &rules, const std::vector<std::string> 
         if (first) // a rule that is there already moves to the start
             kept = without_rule(kept, line).value_or(kept);
         if (!without_rule(kept + added, line))
-            added += trimmed(line) + "\n";
+            added += os::trim(line) + "\n";
     }
     return first ? added + kept : kept + added;
 }
@@ -93,11 +88,7 @@ std::set<std::string> changed_settings(const std::string &before, const std::str
     return names;
 }
 
-std::string folded_name(std::string name) {
-    for (char &c : name)
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return name;
-}
+std::string folded_name(std::string name) { return os::lower_case(std::move(name)); }
 
 std::string with_setting_of(const std::string &earlier, const std::string &current, const std::string &name) {
     const auto sets_name = [prefix = name + " ="](const std::string &entry) { return entry.starts_with(prefix); };

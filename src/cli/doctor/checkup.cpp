@@ -11,6 +11,7 @@
 #include "net/addresses.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/output/table.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <array>
@@ -335,9 +336,7 @@ void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
         for (const std::string &mapping : missing_rules(primary->mappings, server.mappings))
             report.find("clients", server.name, "its pg_ident.conf lacks this line of " + primary->name + ": " + mapping,
                         "That user might be refused after a failover." + fix);
-        std::string extra;
-        for (const std::string &rule : missing_rules(server.clients, primary->clients))
-            extra += (extra.empty() ? "" : "; ") + rule;
+        const std::string extra = os::join(missing_rules(server.clients, primary->clients), "; ");
         if (!extra.empty())
             report.find("clients", server.name, "its pg_hba.conf has lines that the primary " + primary->name + " lacks: " + extra,
                         "Remove them if they are obsolete. Otherwise these clients work only while one of the two is the primary." + fix);

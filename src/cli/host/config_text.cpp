@@ -2,12 +2,12 @@
 #include "config_text.hpp"
 
 #include "os/files.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <cstring>
 #include <filesystem>
 #include <regex>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -43,8 +43,7 @@ bool add_config_file(std::string &text, const std::filesystem::path &file, int d
     if (!std::filesystem::is_regular_file(file))
         return !std::filesystem::exists(file);
     text += "# " + file.native() + "\n";
-    std::istringstream lines(os::read_whole_file(file));
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(os::read_whole_file(file))) {
         const std::size_t begin = line.find_first_not_of(" \t\r");
         if (begin == std::string::npos || line[begin] == '#')
             continue;

@@ -7,6 +7,7 @@
 #include "net/addresses.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "reach.hpp"
 
 #include <algorithm>
@@ -87,9 +88,8 @@ std::vector<std::string> included_by(const std::vector<HbaField> &fields, const 
 }
 
 void add_hba_file(HbaRules &rules, const std::string &file, int depth) {
-    std::istringstream lines(os::read_text(file));
     std::string whole;
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(os::read_text(file))) {
         whole += line.substr(0, line.find_last_not_of('\r') + 1);
         if (whole.ends_with('\\')) {
             whole.pop_back();

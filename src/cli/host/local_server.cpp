@@ -9,6 +9,7 @@
 #include "member/user_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 #include "pgdg.hpp"
 #include "programs.hpp"
 
@@ -60,8 +61,7 @@ std::string first_entry(const std::optional<std::string> &list) {
 
 // That a process runs in; empty: none.
 std::string service_of(const std::string &process) {
-    std::istringstream groups(os::read_text("/proc/" + process + "/cgroup"));
-    for (std::string line; std::getline(groups, line);)
+    for (const std::string &line : os::lines_of(os::read_text("/proc/" + process + "/cgroup")))
         if (line.ends_with(".service"))
             return line.substr(line.rfind('/') + 1);
     return "";

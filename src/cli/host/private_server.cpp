@@ -8,6 +8,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "member/control_data.hpp"
+#include "os/strings.hpp"
 
 #include <csignal>
 #include <cstdlib>
@@ -60,14 +61,6 @@ std::string literal(const std::string &value) {
     for (const char c : value)
         text.append(c == '\'' || c == '\\' ? 2 : 1, c);
     return text + "'";
-}
-
-std::vector<std::string> lines_of(const std::string &text) {
-    std::istringstream stream(text);
-    std::vector<std::string> lines;
-    for (std::string line; std::getline(stream, line);)
-        lines.push_back(line);
-    return lines;
 }
 
 [[noreturn]] void become_server(const os::Command &command, int log, pid_t parent, bool is_detached) {
@@ -219,7 +212,7 @@ bool PrivateServer::is_running() {
 }
 
 bool PrivateServer::is_ready() const {
-    const std::vector<std::string> lines = lines_of(os::read_text(data_directory_ + "/postmaster.pid"));
+    const std::vector<std::string> lines = os::lines_of(os::read_text(data_directory_ + "/postmaster.pid"));
     return lines.size() > status_line && lines[0] == std::to_string(child_) && lines[status_line].starts_with("ready");
 }
 
@@ -259,7 +252,7 @@ std::vector<std::string> PrivateServer::query_names(const std::string &query, co
     run_single_user("COPY (SELECT encode(namesend(name), 'hex') FROM (" + query + ") q) TO E" + literal(file),
                     database);
     std::vector<std::string> names;
-    for (const std::string &line : lines_of(os::read_whole_file(file))) {
+    for (const std::string &line : os::lines_of(os::read_whole_file(file))) {
         std::string &name = names.emplace_back();
         for (std::size_t at = 0; at < line.size(); at += 2)
             name += static_cast<char>(std::stoi(line.substr(at, 2), nullptr, 16));
@@ -277,7 +270,7 @@ std::string PrivateServer::superuser() {
 
 void PrivateServer::discard() {
     // The command line shows that the process is this server, and not a later owner of its number or its data.
-    const std::vector<std::string> lines = lines_of(os::read_text(data_directory_ + "/postmaster.pid"));
+    const std::vector<std::string> lines = os::lines_of(os::read_text(data_directory_ + "/postmaster.pid"));
     const pid_t process = child_ != 0 || lines.empty() ? child_ : static_cast<pid_t>(number(lines[0]));
     const auto is_alive = [&] {
         const std::string words = os::read_text("/proc/" + std::to_string(process) + "/cmdline");

@@ -5,6 +5,7 @@
 #include "member_settings.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 
 #include <sstream>
 #include <unistd.h>
@@ -39,9 +40,8 @@ std::string start_file(const LocalServer &server) { return parent_of(server.conf
 std::string start_mode(const LocalServer &server) {
     if (server.debian.empty() || !os::exists(start_file(server)))
         return "auto";
-    std::istringstream lines(os::read_text(start_file(server)));
     std::string mode;
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(os::read_text(start_file(server))))
         if (std::string word; std::istringstream(line.substr(0, line.find('#'))) >> word)
             mode += word;
     return mode;

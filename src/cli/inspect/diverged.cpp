@@ -11,12 +11,12 @@
 #include "relation_names.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
+#include "os/strings.hpp"
 #include "wal_summary.hpp"
 
 #include <algorithm>
 #include <cstdio>
 #include <iostream>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -178,8 +178,7 @@ const Kept &choose(const std::vector<Kept> &all, const std::string &name) {
 
 std::optional<KeptRange> parse_range(const std::string &text) {
     KeptRange range;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(text)) {
         const std::size_t key_end = line.find(' '), begin = line.find_first_not_of(' ', key_end);
         if (begin == std::string::npos)
             continue;
@@ -201,8 +200,7 @@ std::optional<KeptRange> parse_range(const std::string &text) {
 std::vector<WalPiece> pieces_of(const KeptRange &range, const std::string &history) {
     std::vector<WalPiece> pieces;
     Lsn begin = range.from.value_or(Lsn::none);
-    std::istringstream lines(history);
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(history)) {
         const auto read = parse_history_line(line.c_str());
         if (!read || read->end <= begin || read->end >= range.to)
             continue;

@@ -13,6 +13,7 @@
 #include "member_router.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "own_address.hpp"
 #include "server_options.hpp"
 #include "server_settings.hpp"
@@ -186,9 +187,7 @@ void write_files(const Steps &steps, const LocalServer &server, const Plan &plan
         undo.keep_file(file);
         write_configuration(file, plan.auto_conf);
     };
-    std::string foreign;
-    for (const std::string &name : plan.of_other_host)
-        foreign += (foreign.empty() ? "" : ", ") + name;
+    const std::string foreign = os::join(plan.of_other_host, ", ");
     if (!foreign.empty())
         steps.take("remove " + foreign + " from " + file + ": they describe another host", write);
     if (!plan.targets.empty())

@@ -10,6 +10,7 @@
 #include "client/failure.hpp"
 #include "member/server_data.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <filesystem>
@@ -103,7 +104,7 @@ void copy_configuration_files(Session &source, const std::string &copy) {
         "SELECT name, pg_catalog.encode(pg_catalog.pg_read_binary_file(name), 'hex') AS digits"
         " FROM pg_catalog.pg_ls_dir('.', false, false) AS name WHERE name ~ '[.](conf|crt|key|pem)$'");
     for (std::size_t row = 0; row < files.rows(); row++)
-        os::write_file(copy + "/" + files.text(row, "name"), from_hexadecimal(files.text(row, "digits")));
+        os::write_file(copy + "/" + files.text(row, "name"), os::from_hex(files.text(row, "digits")).value());
 }
 
 // Replay would wait for an operator to create the directory of a tablespace that is newer than the backup.

@@ -10,6 +10,7 @@
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 
 #include <cerrno>
 #include <fcntl.h>
@@ -83,9 +84,7 @@ Settings router_files(const LocalServer &server, const ReadSetting &setting) {
 }
 
 std::string router_listen_addresses(const ReadSetting &setting) {
-    std::string list;
-    for (const std::string &address : path_entries(setting("listen_addresses").value_or("*")))
-        list += (list.empty() ? "" : ",") + address;
+    const std::string list = os::join(path_entries(setting("listen_addresses").value_or("*")), ",");
     return unit_word(list, "listen_addresses", true);
 }
 

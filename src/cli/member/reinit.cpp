@@ -24,6 +24,7 @@
 #include "cli/host/programs.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 #include "set_aside.hpp"
 
 #include <algorithm>

@@ -9,10 +9,10 @@
 #include "member/control_data.hpp"
 #include "os/files.hpp"
 #include "member/wal_files.hpp"
+#include "os/strings.hpp"
 
 #include <cstdio>
 #include <iostream>
-#include <sstream>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -120,8 +120,7 @@ void check_system(const CloneSource &source, const std::string &directory, const
 std::optional<Position> parse_backup_label(const std::string &text) {
     std::optional<Lsn> start;
     unsigned timeline = 0;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(text)) {
         char lsn[32];
         if (std::sscanf(line.c_str(), "START WAL LOCATION: %31s", lsn) == 1)
             start = parse_lsn(lsn);

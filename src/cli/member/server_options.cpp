@@ -3,10 +3,10 @@
 
 #include "cli/host/assignment.hpp"
 #include "net/addresses.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 
 namespace pg_ha::cli {
 
@@ -35,7 +35,7 @@ void add_settings(const CommandLine &line, const std::vector<std::string> &assig
         split_pair(line, text, "-c"); // an empty value needs quotes
         auto [name, value] = parse_assignment(text);
         // PostgreSQL ignores the case of a name.
-        std::ranges::transform(name, name.begin(), [](unsigned char c) { return std::tolower(c); });
+        name = os::lower_case(name);
         if (!settings.emplace(name, value).second)
             line.misuse("setting \"" + name + "\" was given twice");
     }

@@ -5,9 +5,9 @@
 #include "core/address_text.hpp"
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -16,17 +16,11 @@ namespace {
 constexpr std::size_t name_length_max = 63;
 const std::set<std::string> managed_by_pg_ha = {"primary_conninfo", "primary_slot_name", "recovery_target_action", "recovery_target_inclusive"};
 
-std::string lower(std::string text) {
-    for (char &c : text)
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return text;
-}
-
 std::string name_in(const std::string &line) {
     const std::size_t begin = line.find_first_not_of(" \t");
     if (begin == std::string::npos || line[begin] == '#')
         return "";
-    return lower(line.substr(begin, line.find_first_of(" \t=", begin) - begin));
+    return os::lower_case(line.substr(begin, line.find_first_of(" \t=", begin) - begin));
 }
 
 std::string quoted(const std::string &value) {
@@ -59,23 +53,15 @@ std::string value_in(const std::string &line) {
 
 } // namespace
 
-std::string from_hexadecimal(const std::string &digits) {
-    std::string bytes;
-    for (std::size_t at = 0; at < digits.size(); at += 2)
-        bytes += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
-    return bytes;
-}
-
 // The file need not be valid in any encoding.
 std::string source_auto_conf(Session &server) {
     const auto file = server.try_ask("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file('postgresql.auto.conf'), 'hex') AS digits");
-    return file ? from_hexadecimal(file->text(0, "digits")) : "";
+    return file ? os::from_hex(file->text(0, "digits")).value() : "";
 }
 
 std::string without_settings(const std::string &text, const std::set<std::string> &names) {
     std::string result;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(text))
         if (!names.contains(name_in(line)))
             result += line + "\n";
     return result;
@@ -83,8 +69,7 @@ std::string without_settings(const std::string &text, const std::set<std::string
 
 std::map<std::string, std::string> values_in(const std::string &text) {
     std::map<std::string, std::string> values;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(text))
         if (const std::string name = name_in(line); !name.empty() && name != "\r")
             values[name] = value_in(line);
     return values;
@@ -94,7 +79,7 @@ std::string edit_settings(const std::string &text, const std::map<std::string, s
     std::set<std::string> replaced = managed_by_pg_ha;
     replaced.insert(recovery_targets.begin(), recovery_targets.end());
     for (const auto &[name, value] : set)
-        replaced.insert(lower(name));
+        replaced.insert(os::lower_case(name));
     std::string result = without_settings(text, replaced);
     for (const auto &[name, value] : set)
         result += name + " = " + quoted(value) + "\n";

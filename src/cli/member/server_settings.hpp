@@ -20,8 +20,7 @@ std::string edit_settings(const std::string &text, const std::map<std::string, s
 std::string without_settings(const std::string &text, const std::set<std::string> &names); // in lower case
 std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes, by names in lower case
 
-std::string from_hexadecimal(const std::string &digits); // the result of PostgreSQL's encode(..., 'hex')
-std::string source_auto_conf(Session &server);           // empty if the role may not read it
+std::string source_auto_conf(Session &server); // empty if the role may not read it
 
 // The file of the cluster-wide settings, beside postgresql.conf.
 inline constexpr const char *cluster_conf_name = "pg_ha.cluster.conf";

@@ -5,6 +5,7 @@
 #include "cli/host/account.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
+#include "os/strings.hpp"
 
 #include <charconv>
 #include <csignal>
@@ -23,13 +24,7 @@ constexpr const char *same_release_hint = "Install the same release on all membe
 constexpr std::chrono::seconds check_timeout = std::chrono::minutes(5);
 constexpr std::chrono::seconds no_step_timeout = std::chrono::hours(24 * 365);
 
-std::string encode_message(const nlohmann::json &message) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    std::string text;
-    for (const std::uint8_t byte : nlohmann::json::to_cbor(message))
-        text.append({digits[byte / 16], digits[byte % 16]});
-    return text;
-}
+std::string encode_message(const nlohmann::json &message) { return os::to_hex(nlohmann::json::to_cbor(message)); }
 
 // Stops at the first character that is no digit. Throws nlohmann::json::exception.
 nlohmann::json decode_message(std::string_view text) {

@@ -3,6 +3,7 @@
 
 #include "client/failure.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -34,10 +35,7 @@ private:
 } // namespace
 
 std::string host_list(const std::vector<std::string> &hosts) {
-    std::string text;
-    for (const std::string &host : hosts)
-        text += (text.empty() ? "" : ", ") + host;
-    return text.empty() ? "no host" : text;
+    return hosts.empty() ? "no host" : os::join(hosts, ", ");
 }
 
 std::map<std::string, std::future<void>> on_all_hosts(const std::vector<std::string> &hosts,

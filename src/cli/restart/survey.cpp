@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "survey.hpp"
 
+#include "os/strings.hpp"
+
 #include <algorithm>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -17,11 +18,7 @@ constexpr const char *other_columns =
 
 // Of an array of numbers or of settings' names, which need no quotes.
 std::vector<std::string> elements_of(const std::string &array) {
-    std::vector<std::string> elements;
-    std::istringstream stream(array.size() > 2 ? array.substr(1, array.size() - 2) : "");
-    for (std::string element; std::getline(stream, element, ',');)
-        elements.push_back(element);
-    return elements;
+    return array.size() > 2 ? os::split(array.substr(1, array.size() - 2), ',') : std::vector<std::string>();
 }
 
 RecoveryParameters limits_of_array(const std::string &array) {

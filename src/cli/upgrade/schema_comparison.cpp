@@ -5,6 +5,7 @@
 #include "schema_comparison.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <future>
@@ -265,9 +266,7 @@ std::map<std::string, CatalogObject> read_objects(Session &session, const std::s
 }
 
 ObjectAddresses with_dependent_objects(Session &session, const ObjectAddresses &objects) {
-    std::string list;
-    for (const std::string &address : objects)
-        list += (list.empty() ? "" : ",") + address;
+    const std::string list = os::join(objects, ",");
     const std::vector<std::string> all = first_column(session, R"(WITH RECURSIVE o(class, id) AS (
         SELECT split_part(a, ' ', 1)::oid, split_part(a, ' ', 2)::oid FROM string_to_table(')" +
                                                                    list + R"(', ',') a

@@ -4,6 +4,7 @@
 #include "losses.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -24,14 +25,6 @@ constexpr const char *lock_limit_for_dump = R"(
     SELECT current_setting('max_locks_per_transaction')::int + count(*) / current_setting('max_connections')::int + 1
     FROM pg_class WHERE relkind IN ('r', 'p'))";
 
-std::vector<std::string> lines_in(const std::string &text) {
-    std::vector<std::string> lines;
-    std::istringstream stream(text);
-    for (std::string line; std::getline(stream, line);)
-        lines.push_back(line);
-    return lines;
-}
-
 // An entry in the table of contents of a dump.
 struct DumpEntry {
     std::string id, address, name;
@@ -48,7 +41,7 @@ struct DumpEntry {
 // A line is "ID; CATALOG OID TYPE SCHEMA NAME OWNER", and a comment after it lists the IDs that it depends on.
 std::vector<DumpEntry> parse_dump_entries(const std::string &listing) {
     std::vector<DumpEntry> entries;
-    for (const std::string &line : lines_in(listing)) {
+    for (const std::string &line : os::lines_of(listing)) {
         if (line.starts_with(";\t") && !entries.empty()) {
             std::istringstream ids(line.substr(line.find(':') + 1));
             entries.back().needed_ids.assign(std::istream_iterator<std::string>(ids), {});
@@ -67,7 +60,7 @@ std::vector<DumpEntry> parse_dump_entries(const std::string &listing) {
 // entry's three numbers in the line before the error.
 std::optional<std::pair<DumpEntry, std::string>> take_failed_entry(std::vector<DumpEntry> &entries,
                                                                    const std::string &output) {
-    const std::vector<std::string> lines = lines_in(output);
+    const std::vector<std::string> lines = os::lines_of(output);
     for (std::size_t index = 0; index + 1 < lines.size(); index++) {
         const std::size_t digit = lines[index].find_first_of("123456789");
         if (lines[index].find("; ", digit) == std::string::npos)
@@ -128,9 +121,9 @@ void TrialRestore::restore_roles() const {
                                                  {"-Xq", "-o/dev/null", "-cSET client_min_messages = error", "-f", file,
                                                   trial.conninfo("postgres").text()}),
                     "the new version cannot restore the roles", unrestorable_hint);
-    const std::vector<std::string> script = lines_in(os::read_whole_file(file));
+    const std::vector<std::string> script = os::lines_of(os::read_whole_file(file));
     const std::string marker = "/schema:";
-    for (const std::string &line : lines_in(output))
+    for (const std::string &line : os::lines_of(output))
         if (line.starts_with("psql:")) {
             const std::string place = line.substr(line.find(marker) + marker.size());
             const std::string &statement = script.at(number(place.substr(0, place.find(':'))) - 1);

@@ -22,6 +22,7 @@ TEST(Addresses, WhatIsNotClearlyAnAddressIsRefused) {
 TEST(Addresses, AListKeepsItsPartsWithoutBlanks) {
     EXPECT_EQ(split_list(" a , b,,c "), (std::vector<std::string>{"a", "b", "c"}));
     EXPECT_TRUE(split_list(" , ").empty());
+    EXPECT_EQ(split_list("a,\u00A0b\n"), (std::vector<std::string>{"a", "b"}));
 }
 
 TEST(Addresses, ANetworkHasAnAddressAndItsBits) {

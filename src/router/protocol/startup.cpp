@@ -2,6 +2,7 @@
 #include "startup.hpp"
 
 #include "core/release.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 
@@ -23,8 +24,7 @@ StartupPacket invalid_packet(std::string message, std::string hint = "") {
 
 // PostgreSQL accepts these, and their unambiguous prefixes, for false.
 bool means_false(std::string_view value) {
-    std::string text(value);
-    std::ranges::transform(text, text.begin(), [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+    const std::string text = os::lower_case(std::string(value));
     return text.starts_with('f') || text.starts_with('n') || text.starts_with("of") || text == "0";
 }
 

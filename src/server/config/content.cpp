@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "content.hpp"
 
+#include "os/strings.hpp"
+
 #include <charconv>
 #include <sstream>
 
@@ -11,8 +13,7 @@ namespace {
 // The lines that are not comments, with single spaces.
 Names rule_lines(const std::string &text) {
     Names rules;
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(text)) {
         std::istringstream words(line);
         std::string rule;
         for (std::string word; words >> word;)
@@ -37,25 +38,12 @@ std::string describe_lines(const std::string &before, const std::string &after) 
         changes.resize(listed_max);
         changes.push_back("and " + std::to_string(count - listed_max) + " more");
     }
-    return " (" + (changes.empty() ? "order, spacing or comments" : joined(changes)) + ")";
+    return " (" + (changes.empty() ? "order, spacing or comments" : os::join(changes, ", ")) + ")";
 }
 
 } // namespace
 
 std::string in_quotes(const std::string &text) { return "\"" + text + "\""; }
-
-std::string lower_case(std::string text) {
-    for (char &c : text)
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return text;
-}
-
-std::string joined(const Fields &items) {
-    std::string text;
-    for (const std::string &item : items)
-        text.append(text.empty() ? "" : ", ").append(item);
-    return text;
-}
 
 std::string setting_line(const std::string &name, const std::string &value) {
     std::string line = name + " = '";
@@ -99,7 +87,7 @@ std::string describe_change(const Content &before, const Content &after) {
         parts.push_back("changed pg_hba.conf" + describe_lines(before.hba, after.hba));
     if (before.ident != after.ident)
         parts.push_back("changed pg_ident.conf" + describe_lines(before.ident, after.ident));
-    return joined(parts);
+    return os::join(parts, ", ");
 }
 
 std::string clean_text(std::string text, const std::string &part) {

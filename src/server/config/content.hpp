@@ -46,8 +46,6 @@ struct Refusal : std::runtime_error {
 };
 
 std::string in_quotes(const std::string &text);
-std::string lower_case(std::string text);
-std::string joined(const Fields &items); // with commas
 
 // In the syntax of postgresql.conf.
 std::string setting_line(const std::string &name, const std::string &value);

@@ -25,6 +25,8 @@ extern "C" {
 #include "utils/acl.h"
 }
 
+#include "os/strings.hpp"
+
 namespace pg_ha::config {
 
 namespace {
@@ -35,7 +37,7 @@ bool may_replicate(Oid role) { return superuser_arg(role) || has_rolreplication(
 bool is_in_use() { return loaded_stamp[0] != '\0' && shared->fence.is_armed(); }
 
 void warn_of_alter_system(const VariableSetStmt *change) {
-    const std::string name = lower_case(change->name);
+    const std::string name = os::lower_case(change->name);
     if (!refusal_of_name(name))
         emit(WARNING, "ALTER SYSTEM sets " + name + " on this server only",
              "After a failover, the new primary has its own value. This value overrides the cluster's.",

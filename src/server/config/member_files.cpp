@@ -5,6 +5,7 @@
 #include "blocks.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "replace_file.hpp"
 #include "server.hpp"
 #include "shared/compat.hpp"
@@ -52,7 +53,7 @@ Lines lines_of(const ConfigVariable *item, Origin origin) {
         if (item->errmsg != nullptr)
             throw Refusal("a configuration file has an error at " + place + ": " + item->errmsg, "",
                           "Fix that line first. The view pg_file_settings shows all errors.");
-        lines.push_back({lower_case(item->name), item->value, file == managed ? Origin::cluster : origin, place});
+        lines.push_back({os::lower_case(item->name), item->value, file == managed ? Origin::cluster : origin, place});
     }
     return lines;
 }
@@ -104,9 +105,8 @@ bool includes_managed_file() { return settings_block().find(include_line()) != s
 
 // The lines that were moved from postgresql.auto.conf are this member's own values, so they stay for good.
 std::string new_settings_block(const Version &version, const Settings &moving) {
-    std::istringstream lines(settings_block());
     std::string body;
-    for (std::string line; std::getline(lines, line);)
+    for (const std::string &line : os::lines_of(settings_block()))
         if (line + "\n" != include_line() && !moving.contains(line.substr(0, line.find(' '))))
             body += line + "\n";
     return body + settings_text(moving) + (version.number != 0 ? include_line() : "");
@@ -219,7 +219,7 @@ Settings parse_settings(std::string text) {
             throw Refusal("line " + std::to_string(std::max(item->sourceline, 1)) + " of the settings is not valid",
                           "The line is: " + line_numbered(text, item->sourceline),
                           "Write name = 'value' with plain quotes and spaces. Include directives are not allowed.");
-        settings[lower_case(item->name)] = item->value;
+        settings[os::lower_case(item->name)] = item->value;
     }
     return settings;
 }
@@ -232,7 +232,7 @@ Lines read_lines() {
     guarded([&settings] { settings = all_settings(); });
     for (const config_generic *setting : settings)
         if (setting->source == PGC_S_ARGV)
-            lines.push_back({lower_case(setting->name), running_value(setting->name), Origin::command_line});
+            lines.push_back({os::lower_case(setting->name), running_value(setting->name), Origin::command_line});
     return lines;
 }
 
@@ -287,7 +287,7 @@ std::string find_drift(const Version &version) {
     for (const auto &[name, value] : version.content.settings)
         if (is_ignored_value(name, value))
             found.push_back(name + " is ignored, because its library does not accept that name or value");
-    return joined(found);
+    return os::join(found, ", ");
 }
 
 void prepare_fallback() {

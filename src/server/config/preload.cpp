@@ -9,6 +9,8 @@ extern "C" {
 #include "utils/varlena.h"
 }
 
+#include "os/strings.hpp"
+
 namespace pg_ha::config {
 
 namespace {
@@ -45,7 +47,7 @@ std::string library_name(const std::string &entry) {
 }
 
 void keep_library_preloaded(VariableSetStmt *change) {
-    if (change->name == nullptr || lower_case(change->name) != preload_setting)
+    if (change->name == nullptr || os::lower_case(change->name) != preload_setting)
         return;
     if (std::ranges::count(library_entries(libraries_after(change)), "pg_ha", library_name) == 0)
         throw Refusal("shared_preload_libraries would lack pg_ha",

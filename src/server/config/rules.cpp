@@ -2,6 +2,7 @@
 #include "rules.hpp"
 
 #include "driver/repository_file.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -139,7 +140,7 @@ std::string value_in(const Settings &settings, const std::string &name) {
 // The setting that keeps WAL from reaching the backup repository. Null if there is none.
 const char *setting_against_backups(const Settings &settings) {
     const std::string id = value_in(settings, repository_setting);
-    const std::string mode = lower_case(value_in(settings, "archive_mode"));
+    const std::string mode = os::lower_case(value_in(settings, "archive_mode"));
     if (id.empty())
         return repository_setting;
     if (mode != "on" && mode != "always")

@@ -30,6 +30,8 @@ PG_FUNCTION_INFO_V1(ha_config_record);
 PG_FUNCTION_INFO_V1(ha_config_apply);
 }
 
+#include "os/strings.hpp"
+
 #include <csignal>
 
 namespace pg_ha::config {
@@ -59,7 +61,7 @@ void require_writable_primary() {
 void announce_restart(const Content &before, const Content &content) {
     const Fields names = settings_needing_restart(before, content);
     if (!names.empty())
-        emit(NOTICE, "a restart is needed for " + joined(names), "", "Run \"pg_hactl restart --rolling\".");
+        emit(NOTICE, "a restart is needed for " + os::join(names, ", "), "", "Run \"pg_hactl restart --rolling\".");
 }
 
 // No rollback takes this back.
@@ -100,7 +102,7 @@ template <class Edit> Datum change_configuration(const Edit &edit) {
 void set_or_reset(Settings &settings, const Nullable &given_name, const Nullable &value) {
     if (!given_name)
         throw Refusal("the name of a setting cannot be null", "", "");
-    const std::string name = lower_case(*given_name);
+    const std::string name = os::lower_case(*given_name);
     if (value)
         settings[name] = *value;
     else if (settings.erase(name) == 0)

@@ -4,6 +4,7 @@
 // ha_config_peer(), by which members ask each other.
 #include "config.hpp"
 #include "core/short_text.hpp"
+#include "os/strings.hpp"
 #include "member_files.hpp"
 #include "peers.hpp"
 #include "shared/compat.hpp"
@@ -98,8 +99,8 @@ Fields report_settings(bool shows_own_secrets) {
     guarded([&settings] { settings = all_settings(); });
     for (const config_generic *setting : settings)
         if ((setting->status & GUC_PENDING_RESTART) != 0 &&
-            needs_restart(setting, last_line(lines, lower_case(setting->name))))
-            names.insert(lower_case(setting->name));
+            needs_restart(setting, last_line(lines, os::lower_case(setting->name))))
+            names.insert(os::lower_case(setting->name));
     Fields rows;
     for (const std::string &name : names) {
         const config_generic *setting = setting_named(name);
@@ -222,7 +223,8 @@ bool read_drift(HealthRow *row) {
             if (std::string drift = is_alive(member) ? drift_of(member, own, newest) : ""; !drift.empty())
                 problems.push_back(std::move(drift));
         *row = {"config_drift", static_cast<double>(problems.size()), "", ""};
-        strlcpy(row->problem, shortened(joined(problems), sizeof(row->problem) - 1).c_str(), sizeof(row->problem));
+        strlcpy(row->problem, shortened(os::join(problems, ", "), sizeof(row->problem) - 1).c_str(),
+                sizeof(row->problem));
         if (!problems.empty())
             strlcpy(row->hint,
                     "See ha_config_members. Remove an override with ALTER SYSTEM RESET, correct a value "

@@ -16,6 +16,8 @@ extern "C" {
 #include "miscadmin.h"
 }
 
+#include "os/strings.hpp"
+
 #include <system_error>
 
 namespace pg_ha::config {
@@ -103,7 +105,7 @@ std::string validate_proposal(const Proposal &proposal) {
     if (findings.changes_logins)
         check_logins(proposal.content, findings.ssl, proposal.logins);
     config_state->validated.write(digest_of(proposal.content));
-    return joined(findings.overrides);
+    return os::join(findings.overrides, ", ");
 }
 
 bool is_fixed_at_start(const std::string &name) {

@@ -14,6 +14,7 @@
 #include "authorizations.hpp"
 #include "core/invariants.hpp"
 #include "core/node_rejoin.hpp"
+#include "os/strings.hpp"
 #include "shared/entry.hpp"
 
 #include "archiver.hpp"
@@ -281,10 +282,7 @@ void add_to_reason(Status &status, const std::string &what) {
 
 // While a cluster changes to certificates, these members would be lost without the secret.
 std::string links_by_secret(const std::vector<std::string> &names) {
-    std::string list;
-    for (const std::string &name : names)
-        list += (list.empty() ? "" : ", ") + name;
-    return list.empty() ? "" : "members that use the cluster secret instead of a certificate: " + list;
+    return names.empty() ? "" : "members that use the cluster secret instead of a certificate: " + os::join(names, ", ");
 }
 
 std::string slow_restore() {

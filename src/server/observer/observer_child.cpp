@@ -10,6 +10,7 @@
 #include "driver/state_file.hpp"
 #include "core/settings.hpp"
 #include "net/addresses.hpp"
+#include "os/strings.hpp"
 #include "shared/guc.hpp"
 
 #include <algorithm>
@@ -33,9 +34,7 @@ std::string own_name() {
     ::gethostname(host, sizeof host - 1);
     std::string name = host;
     name.resize(std::min(name.size(), name.find('.')));
-    for (char &c : name)
-        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return name;
+    return os::lower_case(name);
 }
 
 class Watcher {

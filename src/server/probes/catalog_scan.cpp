@@ -19,6 +19,8 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "os/strings.hpp"
+
 #include <algorithm>
 #include <map>
 #include <sys/stat.h>
@@ -145,7 +147,7 @@ bool start_trial() {
 
 void collect_requirements(DatabaseScan &database, Duration cpu_time, Instant now) {
     Requirements own, settings;
-    for (const std::string &line : lines_of(shared->scanner.list.data())) {
+    for (const std::string &line : os::lines_of(shared->scanner.list.data())) {
         const auto kind = Requirement{line[0]};
         (kind == Requirement::setting || kind == Requirement::preloading ? settings : own).insert(line);
     }

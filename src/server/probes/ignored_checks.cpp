@@ -3,17 +3,13 @@
 
 #include "core/fitness.hpp"
 #include "net/addresses.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 
 namespace pg_ha {
 
-std::vector<std::string> check_names_in(const char *list) {
-    std::string names = list;
-    std::ranges::transform(names, names.begin(),
-                           [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
-    return split_list(names);
-}
+std::vector<std::string> check_names_in(const char *list) { return split_list(os::lower_case(list)); }
 
 DefectSet ignored_defects() {
     DefectSet defects = 0;

@@ -31,21 +31,8 @@ using Requirements = std::set<std::string, std::less<>>;
 
 inline std::uint32_t key_of(std::string_view line) { return crc32c(0, line.data(), line.size()); }
 
-inline std::vector<std::string> split_at(char separator, std::string_view text) {
-    std::vector<std::string> parts;
-    for (std::size_t start = 0; start <= text.size(); start += parts.back().size() + 1)
-        parts.emplace_back(text.substr(start, text.find(separator, start) - start));
-    return parts;
-}
-
-// Every line of a list ends with a newline.
-inline std::vector<std::string> lines_of(std::string_view list) {
-    std::vector<std::string> lines = split_at('\n', list);
-    lines.pop_back();
-    return lines;
-}
-
-// `list` holds a terminated string of this length. Returns the new length, which is the same if the line does not fit.
+// `list` holds a terminated string of this length, whose lines each end with a newline.
+// Returns the new length, which is the same if the line does not fit.
 template <class List> std::size_t append_line(List &list, std::size_t length, const std::string &line) {
     if (length + line.size() + 2 > list.size())
         return length;

@@ -3,6 +3,7 @@
 
 #include "core/fitness.hpp"
 #include "core/short_text.hpp"
+#include "os/strings.hpp"
 #include "requirements.hpp"
 #include "shared/child.hpp"
 #include "shared/compat.hpp"
@@ -207,7 +208,8 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
         do {
             const std::string &line = lines[progress.next];
             progress.is_trying = true;
-            record_attempt(progress, lines, try_requirement(Requirement{line.front()}, split_at('\t', line.substr(1))));
+            record_attempt(progress, lines,
+                           try_requirement(Requirement{line.front()}, os::split(line.substr(1), '\t')));
         } while (progress.next < lines.size() && !loads_library(lines[progress.next]));
     });
     _exit(0);
@@ -251,7 +253,7 @@ void try_requirements() {
     TrialProgress &progress = *static_cast<TrialProgress *>(memory);
     SchemaReport &report = progress.report;
     report.started_ns = boot_now_ns();
-    const std::vector<std::string> lines = lines_of(shared->scanner.list.data());
+    const std::vector<std::string> lines = os::lines_of(shared->scanner.list.data());
     (void)signal(SIGCHLD, [](int) { SetLatch(MyLatch); });
     while (progress.next < lines.size()) {
         const std::size_t first = progress.next;
@@ -262,7 +264,7 @@ void try_requirements() {
             throw std::system_error(errno, std::generic_category(), "could not fork");
         const bool has_exited = wait_for_trial_child(child, progress);
         if (progress.is_trying) {
-            const std::string name = split_at('\t', lines.at(progress.next).substr(1)).front();
+            const std::string name = os::split(lines.at(progress.next).substr(1), '\t').front();
             const std::string detail =
                 std::string(has_exited ? "crashes" : "hangs") + " when it loads \"" + name + "\"";
             record_attempt(progress, lines, {outcome_unfinished, Defect::schema_fails, detail});

@@ -4,6 +4,7 @@
 #include "net/client_tls.hpp"
 #include "os/descriptor.hpp"
 #include "probes/client_profile.hpp"
+#include "os/strings.hpp"
 #include "routing/router_key.hpp"
 
 #include "config/peers.hpp"
@@ -43,7 +44,7 @@ std::string normalized(const std::string &name, std::string value) {
             libraries.insert(config::library_name(entry));
         return text_of(libraries);
     }
-    value = config::lower_case(value);
+    value = os::lower_case(value);
     std::erase(value, ' ');
     if (name.starts_with("lc_"))
         return value == "posix" ? "c" : value.substr(0, value.find('.'));
@@ -136,7 +137,7 @@ void profile_settings(Round &round) {
         if (!is_custom)
             put_entry(round, name, name == "pg_ha.router_key_file" ? own_router_keys() : normalized(name, value));
         else if (!value.empty() && !name.starts_with("pg_ha.") && !is_ignored(name))
-            custom[config::lower_case(name)] = value;
+            custom[os::lower_case(name)] = value;
     }
     put_entry(round, "custom_settings", config::settings_text(custom));
 }

@@ -4,6 +4,7 @@
 #include "core/short_text.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "net/addresses.hpp"
+#include "os/strings.hpp"
 
 #include "config/server.hpp"
 #include "probes/client_profile.hpp"
@@ -24,7 +25,7 @@ namespace {
 bool is_name_of_check(const std::string &name) {
     if (const std::optional<Defect> defect = defect_with_code(name))
         return can_be_ignored(*defect);
-    return name == "slots_at_risk" || std::ranges::count(client_profile_entries, name, config::lower_case) > 0 ||
+    return name == "slots_at_risk" || std::ranges::count(client_profile_entries, name, os::lower_case) > 0 ||
            name.find('.') != std::string::npos; // a custom setting
 }
 
@@ -61,7 +62,7 @@ void define_setting() {
 }
 
 bool is_ignored(const std::string &name) {
-    return std::ranges::count(check_names_in(guc_ignored_checks), config::lower_case(name)) > 0;
+    return std::ranges::count(check_names_in(guc_ignored_checks), os::lower_case(name)) > 0;
 }
 
 ReadinessReport newest_report() {

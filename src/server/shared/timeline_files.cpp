@@ -9,6 +9,7 @@
 // were away and ask this server, as primary, for all of them.
 #include "os/descriptor.hpp"
 #include "driver/timeline_history.hpp"
+#include "os/strings.hpp"
 
 #include "backend.hpp"
 #include "timeline_files.hpp"
@@ -31,7 +32,6 @@ extern "C" {
 #include <cstring>
 #include <dirent.h>
 #include <fcntl.h>
-#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <sys/stat.h>
@@ -69,9 +69,8 @@ std::string path_of(TimeLineID timeline) {
 // The history file of this timeline, by that of a later one; empty if it is none of its ancestors.  To the byte, as an archive may
 // have it already: PostgreSQL puts an empty line before each entry but the first.
 std::string history_before(const std::string &whole, TimeLineID timeline) {
-    std::istringstream lines(whole);
     std::string before;
-    for (std::string line; std::getline(lines, line);) {
+    for (const std::string &line : os::lines_of(whole)) {
         const std::optional<HistoryLine> read = parse_history_line(line.c_str());
         if (read && raw(read->timeline) == timeline) {
             if (before.ends_with("\n\n"))

@@ -2,6 +2,8 @@
 #include "probes/requirements.hpp"
 #include "probes/schema_comparison.hpp"
 
+#include "os/strings.hpp"
+
 #include <gtest/gtest.h>
 
 #include <cstring>
@@ -185,8 +187,8 @@ TEST(Requirements, AListHasWholeLinesAndStaysWithinItsSize) {
     std::size_t length = 0;
     for (const char *line : {"eab", "lab", "eab2", "i"})
         length = append_line(list, length, line);
-    EXPECT_EQ(lines_of(list.data()), (std::vector<std::string>{"eab", "lab", "i"}));
-    EXPECT_EQ(split_at('\t', "\ta\t"), (std::vector<std::string>{"", "a", ""}));
+    EXPECT_EQ(os::lines_of(list.data()), (std::vector<std::string>{"eab", "lab", "i"}));
+    EXPECT_EQ(os::split("\ta\t", '\t'), (std::vector<std::string>{"", "a", ""}));
 }
 
 } // namespace
