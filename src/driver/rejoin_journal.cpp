@@ -137,8 +137,6 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
         j.by_operator = value == "1";
     else if (name == "own_segments")
         j.own_segments = value;
-    else if (name == "needed")
-        j.needed = value == "1";
     else if (name == "restore_command")
         j.restore_command = value;
     else if (name == "aside")
@@ -159,7 +157,7 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
         j.text = value;
     else if (name == "reported")
         j.reported = value == "1";
-    else
+    else if (name != "needed") // which a journal of release 1.1 may have
         throw RejoinOfOtherVersion("an unknown name: " + name);
 }
 
@@ -191,8 +189,6 @@ std::string to_text(const RejoinJournal &j) {
         add("by_operator", "1");
     if (!j.own_segments.empty() && begun)
         add("own_segments", j.own_segments);
-    if (j.needed && begun)
-        add("needed", "1");
     if (j.joins()) {
         add("old_server", j.old_server);
         add("extension_files", j.extension_files);

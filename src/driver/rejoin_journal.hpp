@@ -33,7 +33,7 @@ enum RejoinExit { rejoin_exit_done = 0,
 
 // How far it is, in a statement of the helper's session with the primary: member, whether it is a clone, percent, MB.
 inline constexpr const char *rejoin_application_name = "pg_ha_rejoin";
-// In pg_rewind's session, since release 1.2: RejoinJournal::own_segments.
+// In pg_rewind's session: RejoinJournal::own_segments.
 inline constexpr const char *own_segments_setting = "pg_ha.rewind_own_segments";
 
 // Shows whether the server has the defect data_damaged. Unlike a function, it needs no extension and no privilege.
@@ -81,7 +81,6 @@ struct RejoinJournal {
     bool numbers_shared = false;                   // timelines of the same numbers are different ones here and there: pg_rewind is blind
     std::map<std::string, std::string> candidates; // how to reach each data node, by name: one of them is primary
     std::map<std::string, std::string> parameters; // that a standby must not have lower than its primary
-    bool needed = false;                           // only from a server of release 1.1, which does not vote meanwhile: the primary needs its vote
     std::string restore_command;                   // how this server reads its archive; empty: not at all
     // -- written for ha_join()
     std::string old_server;                   // the directory that will keep the old server; empty: a member's rejoin

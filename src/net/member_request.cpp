@@ -97,7 +97,7 @@ private:
                 return reply.value_or(MemberReply{ReplyStatus::refused, "its reply was not understood"});
         // A refusal of our certificate arrives only now, as an alert.
         if (socket_.end && ERR_GET_REASON(ERR_peek_error()) <= SSL_AD_REASON_OFFSET)
-            return {ReplyStatus::old_release, "it runs a release of pg_ha before 1.2"};
+            return {ReplyStatus::unreachable, "it closed the connection without a reply"};
         return failure();
     }
 

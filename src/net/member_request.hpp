@@ -41,7 +41,6 @@ enum class ReplyStatus : std::uint8_t {
     refused = 2,
     no_secret = 3, // the member accepts only certificates
     read_only = 4, // it cannot replace its secret file, whose path is the text
-    old_release,   // it authenticated, and closed the connection without a reply
     not_authenticated,
     unreachable,
 };

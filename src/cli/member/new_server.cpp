@@ -15,6 +15,7 @@
 #include "net/secret.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 #include "own_address.hpp"
 
@@ -294,7 +295,7 @@ NewNode NewServer::node() const {
 
 std::optional<ClusterSecret> ask_for_secret(Session &member) {
     const auto answer = member.try_ask(std::string("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(") + path_on_source + "), 'hex') AS secret");
-    return answer ? parse_secret(from_hexadecimal(answer->text(0, "secret"))) : std::nullopt;
+    return answer ? parse_secret(os::from_hex(answer->text(0, "secret")).value()) : std::nullopt;
 }
 
 ReadSetting settings_of(NewServer &server) {

@@ -37,7 +37,6 @@ RejoinJournal full_journal() {
     j.fork = {static_cast<Timeline>(5), static_cast<Lsn>(0xffffffffff)};
     j.candidates = {{"paris", "host=paris"}, {"a name", "host=rome"}};
     j.parameters = {{"max_connections", "100"}};
-    j.needed = true;
     j.restore_command = "cp '/archive dir/%f' \"%p\"";
     j.aside = "/data.pg_ha/diverged/7-1";
     j.rewinds = 2;
@@ -49,13 +48,6 @@ RejoinJournal full_journal() {
     j.reported = true;
     j.began_at = 1799999999;
     return j;
-}
-
-std::set<std::string> names_in(std::ifstream file) { // without what is chosen by people: candidate.NAME
-    std::set<std::string> names;
-    for (std::string line; std::getline(file, line);)
-        names.insert(line.substr(0, line.find_first_of(" .")));
-    return names;
 }
 
 TEST(RejoinVouchesFrom, CoversAllThatTheMemberMayHaveAcknowledged) {
@@ -193,17 +185,6 @@ TEST_F(RejoinJournalTest, WhatANewerVersionHasUnderWayIsLeftToIt) {
         put(changed(from, to));
         EXPECT_THROW(read_rejoin_journal(directory_), RejoinOfOtherVersion) << to;
     }
-}
-
-// The last release refuses to start over a name that it does not know, whatever the phase.
-TEST_F(RejoinJournalTest, WhatIsFinishedHasOnlyNamesThatTheLastReleaseKnows) {
-    const std::set<std::string> known = names_in(std::ifstream(PG_HA_SOURCE_DIR "/test/releases/1.0/rejoin", std::ios::binary));
-    ASSERT_TRUE(known.contains("parameter"));
-    RejoinJournal journal = full_journal();
-    journal.phase = RejoinPhase::done;
-    write_rejoin_journal(directory_, journal);
-    for (const std::string &name : names_in(std::ifstream(directory_ + "/rejoin", std::ios::binary)))
-        EXPECT_TRUE(known.contains(name)) << name << " has to be left out once the rejoin is over";
 }
 
 // A crash between the two writes of a change leaves the old journal, and the new one's name is used again.

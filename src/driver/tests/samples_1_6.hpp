@@ -56,7 +56,6 @@ inline MemberReport report_of_1_6(std::uint64_t number) {
     report.rejoins = {{NodeId{4}, true, 20, 21}};
     report.reads_only = report.two_zones = report.may_lead = is_odd;
     report.cannot_save = !is_odd;
-    report.keeps_record = true;
     report.zone = "east";
     report.fitness = {0x8000001, "a defect", is_odd, Candidacy::last_resort, std::chrono::milliseconds(22)};
     report.fitness->flush_unproven = is_odd;
