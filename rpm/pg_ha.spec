@@ -63,6 +63,15 @@ install -D -m 755 build/pg_ha_router %{buildroot}%{_bindir}/pg_ha_router
 install -D -m 644 src/router/systemd/pg_ha_router.default %{buildroot}%{_sysconfdir}/default/pg_ha_router
 install -m 644 build/pg_ha_router.service build/pg_ha_router@.service %{buildroot}/usr/lib/systemd/system/
 
+# A running server starts the installed pg_hactl for its backups, and this one refuses a server before release 1.6.
+%pre
+old=$(sed -n "s/^default_version = '\(1[.][0-5]\)'/\1/p" %{pginstdir}/share/extension/pg_ha.control 2>/dev/null)
+if [ -n "$old" ] && grep -qsF %{pginstdir}/lib/pg_ha.so /proc/[0-9]*/maps; then
+    echo "a server on this host runs pg_ha $old, and pg_ha 2.0 works only beside 1.6 or later" >&2
+    echo "HINT:  Update all members and routers to 1.6 first. Or stop all members, and start them with 2.0." >&2
+    exit 1
+fi
+
 # No installation, update or removal starts or stops a server, a voter or a router.
 %preun
 data=$(systemctl show --property=Environment postgresql-%{pgmajor} 2>/dev/null | grep -o 'PGDATA=[^ ]*' | cut -d = -f 2)

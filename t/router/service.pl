@@ -51,7 +51,7 @@ configure('prot = 1');
 isnt(($cluster->systemctl(60, qw(reload pg_ha_router)))[0], 0, 'systemctl reload fails for an invalid file');
 configure('shutdown-timeout = 120');
 install();
-in_machine($postinst, qw(postinst configure 1.3));
+in_machine($postinst, qw(postinst configure 1.6));
 $cluster->until_true(60, 'the new program runs', sub { PgHaCluster::read_file("$dir/router.log") =~ /has taken over/ });
 is(processes(), 2, "after the package's update, the old program waits for a transaction");
 $session->must('COMMIT');
