@@ -151,7 +151,7 @@ private:
                 take(prefix_ + setting->name, setting->value);
         } catch (const os::TextError &error) {
             problem("", std::string("syntax error: ") + error.what(),
-                    "Each line is \"key = value\", \"[section]\" or a comment that starts with #. A value has one pair of straight quotes, or none.");
+                    "Write \"key = value\" or \"[section]\". Use one pair of straight quotes, or none.");
         }
     }
 
