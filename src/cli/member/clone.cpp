@@ -3,7 +3,6 @@
 
 #include "cli/command/refusals.hpp"
 #include "cli/host/programs.hpp"
-#include "clone_source.hpp"
 #include "clone_target.hpp"
 #include "client/failure.hpp"
 #include "from_backup.hpp"

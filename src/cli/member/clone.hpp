@@ -8,14 +8,13 @@
 #pragma once
 
 #include "cli/command/command_line.hpp"
-#include "clone_options.hpp"
+#include "clone_source.hpp"
 
 namespace pg_ha::cli {
 
 CloneOptions parse_clone(CommandLine &line);
 int run_clone(const CloneOptions &options); // throws Failure
 
-struct CloneSource;
 class CloneTarget;
 // That the copy has a place for each of its parts, enough disk space, and a WAL sender.  `vacated` is a directory that will be
 // empty by then.  Throws Failure.

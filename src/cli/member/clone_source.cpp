@@ -205,24 +205,4 @@ void check_room_on_source(CloneSource &source) {
                       "Raise max_replication_slots there, or clone from another member with --source.");
 }
 
-std::vector<std::string> check_streaming(const CloneSource &source, const std::string &replication_conninfo) {
-    std::vector<std::string> warnings;
-    for (const MemberInfo &member : source.members) {
-        if (!member.data || member.gone)
-            continue;
-        Conninfo conninfo(replication_conninfo);
-        conninfo.set_server(member.postgres.host, std::to_string(member.postgres.port));
-        try {
-            Session(conninfo, Session::Kind::replication).ask("IDENTIFY_SYSTEM");
-        } catch (const Failure &failure) {
-            const std::string text = "the new server could not stream from \"" + member.name + "\": " + failure.what();
-            if (member.primary)
-                throw Failure(text, failure.hint().empty() ? "Correct pg_ha.replication_conninfo (-c pg_ha.replication_conninfo=...)." : failure.hint(),
-                              failure.status());
-            warnings.push_back(text);
-        }
-    }
-    return warnings;
-}
-
 } // namespace pg_ha::cli

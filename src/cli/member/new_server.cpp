@@ -176,12 +176,30 @@ std::string add_cluster_wide(FileTexts &files, const NewServer &server, const st
     return without_settings(auto_conf, names);
 }
 
-void check_members_login(NewServer &server) {
-    if (const auto conninfo = server.setting("pg_ha.replication_conninfo"))
-        for (const std::string &warning : check_streaming(server.source, *conninfo))
-            std::cerr << "WARNING:  " << warning << "\n";
-    else
+// The new server has to stream from each member that may become the primary. Only the present primary can refuse it.
+void check_members_login(const NewServer &server) {
+    const std::optional<std::string> login = server.setting("pg_ha.replication_conninfo");
+    if (!login) {
         std::cerr << "WARNING:  the role may not see pg_ha.replication_conninfo, so it was not tried from here\n";
+        return;
+    }
+    std::string warnings;
+    for (const MemberInfo &member : server.source.members) {
+        if (!member.data || member.gone)
+            continue;
+        Conninfo conninfo(*login);
+        conninfo.set_server(member.postgres.host, std::to_string(member.postgres.port));
+        try {
+            Session(conninfo, Session::Kind::replication).ask("IDENTIFY_SYSTEM");
+        } catch (const Failure &failure) {
+            const std::string text = "the new server could not stream from \"" + member.name + "\": " + failure.what();
+            if (member.primary)
+                throw Failure(text, failure.hint().empty() ? "Correct pg_ha.replication_conninfo (-c pg_ha.replication_conninfo=...)." : failure.hint(),
+                              failure.status());
+            warnings += "WARNING:  " + text + "\n";
+        }
+    }
+    std::cerr << warnings;
 }
 
 // What a server makes of its settings (src/server/shared/guc.cpp).

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "cli/host/member_settings.hpp"
-#include "clone_options.hpp"
 #include "clone_source.hpp"
 #include "net/credentials.hpp"
 #include "server_settings.hpp"

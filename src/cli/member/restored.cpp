@@ -5,7 +5,6 @@
 #include "driver/timeline_history.hpp"
 #include "client/failure.hpp"
 #include "clone_target.hpp"
-#include "new_server.hpp"
 #include "member/control_data.hpp"
 #include "os/files.hpp"
 #include "member/wal_files.hpp"

@@ -5,8 +5,7 @@
 // not have more than the cluster; nothing is copied, and no data file is touched.
 #pragma once
 
-#include "clone_options.hpp"
-#include "core/types.hpp"
+#include "new_server.hpp"
 
 #include <optional>
 
@@ -17,7 +16,6 @@ std::optional<Position> parse_backup_label(const std::string &text);
 
 // That the directory is of the source's cluster, and that the cluster's WAL continues it.  While its server is `running`, only
 // its last restartpoint is known.  Throws Failure.
-struct NewServer;
 void check_adoptable(NewServer &server, bool running);
 int adopt_restored(const CloneOptions &options, int local_version); // throws Failure
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cli/command/command_line.hpp"
-#include "clone_options.hpp"
+#include "clone_source.hpp"
 #include "setup.hpp"
 
 namespace pg_ha::cli {

@@ -1,0 +1,470 @@
+/* SQL interface of pg_ha.  The workers run without it; it only shows what they know and passes wishes on.
+   Everything reads shared memory, so it works on every member, in recovery too.
+   Reading: pg_monitor.  Changing: superusers, and whom they grant EXECUTE.  PUBLIC: ha_is_primary() and ha_primary().
+
+   New columns and arguments come last, and none is changed or taken away: the library serves older scripts too, and an
+   update, which is made of this file (pg_ha--1.0--1.1.sql.in), keeps the views that people have built on ours. */
+
+\echo Use "CREATE EXTENSION pg_ha" to load this file. \quit
+
+-- ---- for everybody -------------------------------------------------------------------------------
+
+CREATE FUNCTION ha_is_primary() RETURNS boolean
+    AS 'MODULE_PATHNAME', 'ha_is_primary' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
+COMMENT ON FUNCTION ha_is_primary() IS
+    'Is this server the primary of its cluster, and may it acknowledge commits at this moment?';
+
+CREATE FUNCTION ha_primary(OUT name text, OUT host text, OUT port integer) RETURNS record
+    AS 'MODULE_PATHNAME', 'ha_primary' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
+COMMENT ON FUNCTION ha_primary() IS
+    'The primary as far as this server knows, and where its postmaster listens; nulls if none is known';
+
+CREATE FUNCTION ha_transaction_token() RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_transaction_token' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_transaction_token() IS
+    'Names this transaction; ask for it before COMMIT, so that ha_transaction_outcome() can tell what became of it';
+
+CREATE FUNCTION ha_transaction_outcome(token text) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_transaction_outcome' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_transaction_outcome(text) IS
+    'On the primary: committed, aborted or in progress, for a COMMIT whose answer was lost, perhaps on an earlier primary';
+
+CREATE PROCEDURE ha_wait_for(token text, patience interval DEFAULT '10 s')
+    AS 'MODULE_PATHNAME', 'ha_wait_for' LANGUAGE C;
+COMMENT ON PROCEDURE ha_wait_for(text, interval) IS
+    'On any server, before reading: waits until it has what the transaction of ha_transaction_token() wrote';
+
+-- ---- status --------------------------------------------------------------------------------------
+
+CREATE FUNCTION ha_status(
+    OUT name text, OUT kind text, OUT role text, OUT liveness text,
+    OUT is_primary boolean, OUT is_self boolean, OUT voter boolean, OUT in_sync_set boolean, OUT priority integer,
+    OUT term bigint, OUT timeline bigint, OUT lsn pg_lsn, OUT replayed_lsn pg_lsn,
+    OUT lag_bytes bigint, OUT lag interval, OUT streaming boolean, OUT in_recovery boolean, OUT last_heard interval,
+    OUT postgres_host text, OUT postgres_port integer, OUT peer_host text, OUT peer_port integer,
+    OUT node_id text, OUT incarnation bigint, OUT reason text, OUT http_port integer, OUT zone text, OUT fenced boolean) RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
+COMMENT ON FUNCTION ha_status() IS 'One row per member of the cluster, as this server sees it';
+
+CREATE FUNCTION ha_cluster_status(
+    OUT cluster_id text, OUT node_name text, OUT role text, OUT term bigint,
+    OUT primary_name text, OUT primary_host text, OUT primary_port integer,
+    OUT quorum boolean, OUT members integer, OUT voters integer, OUT lease_left interval,
+    OUT synchronous boolean, OUT sync_set text, OUT write_quorum integer, OUT unprotected_commits bigint,
+    OUT config_version text, OUT config_in_force boolean, OUT paused boolean,
+    OUT failover_possible boolean, OUT failover_reason text, OUT reason text, OUT hint text, OUT commit_zones integer) RETURNS record
+    AS 'MODULE_PATHNAME', 'ha_cluster_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
+COMMENT ON FUNCTION ha_cluster_status() IS 'The row of the view ha_cluster';
+
+CREATE FUNCTION ha_link_status(
+    OUT from_node text, OUT to_node text, OUT rtt interval, OUT last_heard interval, OUT missed integer)
+    RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_link_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 20;
+COMMENT ON FUNCTION ha_link_status() IS 'The rows of the view ha_links';
+
+CREATE FUNCTION ha_event_log(
+    OUT number bigint, OUT at timestamp with time zone, OUT from_role text, OUT to_role text,
+    OUT term bigint, OUT timeline bigint, OUT lsn pg_lsn, OUT reason text,
+    OUT code text, OUT old_primary text, OUT new_primary text, OUT length interval, OUT at_risk text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_event_log' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
+COMMENT ON FUNCTION ha_event_log() IS 'The rows of the view ha_events';
+
+CREATE FUNCTION ha_slot_status(
+    OUT member text, OUT slot_name text, OUT state text, OUT lsn pg_lsn, OUT bytes bigint, OUT limit_bytes bigint,
+    OUT away_since timestamp with time zone, OUT away interval, OUT limit_time interval, OUT reason text)
+    RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_slot_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
+COMMENT ON FUNCTION ha_slot_status() IS 'The rows of the view ha_slots';
+
+CREATE FUNCTION ha_health_status(OUT "check" text, OUT value double precision, OUT problem text, OUT hint text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_health_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 7;
+COMMENT ON FUNCTION ha_health_status() IS 'The rows of the view ha_health';
+
+CREATE FUNCTION ha_setting_status(OUT name text, OUT value text, OUT own text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_setting_status' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 6;
+COMMENT ON FUNCTION ha_setting_status() IS 'The rows of the view ha_settings';
+
+CREATE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
+COMMENT ON VIEW ha_cluster IS 'The cluster in one row: who leads, who decides, whether a failover is possible, and why not';
+COMMENT ON COLUMN ha_cluster.quorum IS 'This server hears a majority of the voters';
+COMMENT ON COLUMN ha_cluster.lease_left IS 'How long this server may still acknowledge commits without hearing a majority; zero: fenced';
+COMMENT ON COLUMN ha_cluster.sync_set IS 'Members whose flush counts for a commit';
+COMMENT ON COLUMN ha_cluster.write_quorum IS 'How many members of the sync set, the primary included, must have flushed a commit';
+COMMENT ON COLUMN ha_cluster.unprotected_commits IS 'Commits since this server was started whose sessions asked for less than the quorum';
+COMMENT ON COLUMN ha_cluster.config_in_force IS 'A majority of the voters has stored this configuration';
+COMMENT ON COLUMN ha_cluster.reason IS 'Why this server is what it is';
+COMMENT ON COLUMN ha_cluster.hint IS 'What to do about it';
+COMMENT ON COLUMN ha_cluster.commit_zones IS 'In how many zones each commit is, at least: 2, or 1 where no other is alive';
+
+CREATE VIEW ha_members AS SELECT * FROM ha_status();
+COMMENT ON VIEW ha_members IS 'One row per member of the cluster, as this server sees it';
+COMMENT ON COLUMN ha_members.lag_bytes IS 'WAL behind the primary''s flushed position';
+COMMENT ON COLUMN ha_members.lag IS 'How long ago the WAL came that the member replays next';
+COMMENT ON COLUMN ha_members.last_heard IS 'Time since this server last heard the member directly';
+COMMENT ON COLUMN ha_members.zone IS 'Its pg_ha.zone';
+COMMENT ON COLUMN ha_members.fenced IS 'An operator has taken it out of play, with ha_fence()';
+
+CREATE VIEW ha_links AS SELECT * FROM ha_link_status();
+COMMENT ON VIEW ha_links IS 'Who hears whom: round-trip time, when last heard, heartbeats missed in a row';
+
+CREATE VIEW ha_events AS SELECT * FROM ha_event_log();
+COMMENT ON VIEW ha_events IS 'The last 1000 events of this server, oldest first, each with its reason; a restart keeps them';
+COMMENT ON COLUMN ha_events.code IS 'What has happened, for programs';
+COMMENT ON COLUMN ha_events.length IS 'With new_primary: how long there was none';
+COMMENT ON COLUMN ha_events.at_risk IS 'With new_primary, on that server: which commits may have been lost';
+
+CREATE VIEW ha_failovers AS SELECT at, term, old_primary, new_primary, reason AS cause, length, at_risk FROM ha_event_log()
+    WHERE code = 'new_primary' AND old_primary IS NOT NULL;
+COMMENT ON VIEW ha_failovers IS 'Each change of the primary that this server remembers, oldest first: why, and how long there was none';
+COMMENT ON COLUMN ha_failovers.at_risk IS 'Which commits may have been lost; null: ask the new primary of then';
+
+CREATE VIEW ha_slots AS SELECT * FROM ha_slot_status();
+COMMENT ON VIEW ha_slots IS 'What WAL this server keeps for each of the other data nodes and for the archive, how much, and up to which limit';
+COMMENT ON COLUMN ha_slots.state IS
+    'following; holding: it does not stream; dropped: beyond a limit, it has to be cloned again; none: see reason';
+COMMENT ON COLUMN ha_slots.lsn IS 'WAL is kept from here on';
+COMMENT ON COLUMN ha_slots.bytes IS 'WAL that the member lacks';
+COMMENT ON COLUMN ha_slots.limit_bytes IS 'pg_ha.retention_size, or what max_slot_wal_keep_size or the disk leave of it';
+COMMENT ON COLUMN ha_slots.away_since IS 'Since when this server has not seen it streaming; null: it does';
+COMMENT ON COLUMN ha_slots.limit_time IS 'pg_ha.retention_time; null: no limit';
+
+CREATE VIEW ha_health AS SELECT * FROM ha_health_status();
+COMMENT ON VIEW ha_health IS 'Troubles of this server that clients notice too late, looked at once a second';
+COMMENT ON COLUMN ha_health.value IS 'In the unit that the name ends with; null: does not apply here';
+COMMENT ON COLUMN ha_health.problem IS 'Null: there is none';
+COMMENT ON COLUMN ha_health.hint IS 'What to do about it';
+
+CREATE VIEW ha_settings AS SELECT * FROM ha_setting_status();
+COMMENT ON VIEW ha_settings IS 'What all members have to agree on; ha_set() changes it';
+COMMENT ON COLUMN ha_settings.value IS 'In force on all members; null: never set for the cluster, so each goes by its own';
+COMMENT ON COLUMN ha_settings.own IS 'What the configuration files of this server say';
+
+-- ---- changing ------------------------------------------------------------------------------------
+
+CREATE FUNCTION ha_bootstrap() RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_bootstrap' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_bootstrap() IS 'Makes this server the primary of a new cluster of one; servers cloned from it join';
+
+CREATE FUNCTION ha_failover(target text DEFAULT NULL, accept_data_loss boolean DEFAULT false) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_failover' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_failover(text, boolean) IS
+    'Makes this standby the primary although no election can be won, because the others are gone for good; can lose data';
+
+CREATE FUNCTION ha_switchover(target text DEFAULT NULL) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_switchover' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_switchover(text) IS
+    'On the primary: hands over to this standby, by default the best, and becomes a standby itself; nothing is lost';
+
+CREATE FUNCTION ha_switchover_check(target text DEFAULT NULL, OUT successor text, OUT obstacle text) RETURNS record
+    AS 'MODULE_PATHNAME', 'ha_switchover_check' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_switchover_check(text) IS
+    'On the primary: who would take over if ha_switchover() was called now, and what stands in the way; changes nothing';
+
+CREATE FUNCTION ha_pause() RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_pause' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_pause() IS 'On the primary: no automatic failover until ha_resume()';
+
+CREATE FUNCTION ha_resume() RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_resume' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_resume() IS 'On the primary: ends what ha_pause() began';
+
+CREATE FUNCTION ha_remove_member(name text) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_remove_member' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_remove_member(text) IS 'On the primary: forgets a member that is gone for good';
+
+CREATE FUNCTION ha_fence(member text, reason text DEFAULT NULL) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_fence' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_fence(text, text) IS
+    'On the primary: takes a standby out of play until ha_unfence(); it answers no client, no commit waits for it, and it never leads';
+
+CREATE FUNCTION ha_unfence(member text) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_unfence' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_unfence(text) IS 'On the primary: ends what ha_fence() began';
+
+CREATE FUNCTION ha_set(name text, value text) RETURNS text
+    AS 'MODULE_PATHNAME', 'ha_set' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_set(text, text) IS 'On the primary: changes a setting of the whole cluster, at once and for good; ha_settings shows them';
+
+-- ---- privileges ----------------------------------------------------------------------------------
+
+REVOKE ALL ON FUNCTION ha_status(), ha_cluster_status(), ha_link_status(), ha_event_log(), ha_slot_status(), ha_health_status(),
+    ha_setting_status(), ha_bootstrap(), ha_failover(text, boolean),
+    ha_switchover(text), ha_switchover_check(text), ha_pause(), ha_resume(), ha_remove_member(text), ha_fence(text, text), ha_unfence(text),
+    ha_set(text, text) FROM PUBLIC;
+REVOKE ALL ON ha_cluster, ha_members, ha_links, ha_events, ha_failovers, ha_slots, ha_health, ha_settings FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_status(), ha_cluster_status(), ha_link_status(), ha_event_log(), ha_slot_status(), ha_health_status(), ha_setting_status() TO pg_monitor;
+GRANT SELECT ON ha_cluster, ha_members, ha_links, ha_events, ha_failovers, ha_slots, ha_health, ha_settings TO pg_monitor;
+
+/* What version 1.2 adds to the SQL interface.  This is the only file to edit: make appends it to the frozen
+   pg_ha--1.1.sql to build pg_ha--1.2.sql, and to the update from 1.0 to build pg_ha--1.0--1.2.sql.
+
+   Put the COMMENT, REVOKE and GRANT of a new object beside its CREATE.  Never GRANT or REVOKE on an object of an
+   earlier version: that overrides the user's choice, and pg_dump then omits the user's own grants on that object. */
+
+
+CREATE FUNCTION ha_rejoin(accept_data_loss boolean DEFAULT false) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_rejoin(boolean) IS 'rewind or re-clone this member although the primary lacks commits that it has';
+REVOKE ALL ON FUNCTION ha_rejoin(boolean) FROM PUBLIC;
+
+CREATE FUNCTION ha_reinit() RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_reinit() IS 'On a standby: restarts it in place, and replaces its data with a new copy';
+REVOKE ALL ON FUNCTION ha_reinit() FROM PUBLIC;
+
+CREATE FUNCTION ha_set_replication_password(verifier text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_set_replication_password(text) IS 'A step of pg_hactl rotate: sets the role''s SCRAM verifier';
+REVOKE ALL ON FUNCTION ha_set_replication_password(text) FROM PUBLIC;
+
+CREATE FUNCTION ha_backup_probe(repository text, marker text, keep boolean,
+    OUT version text, OUT listing text, OUT error text)
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_backup_probe(text, text, boolean) IS 'A step of pg_hactl backup setup: tests the repository here';
+REVOKE ALL ON FUNCTION ha_backup_probe(text, text, boolean) FROM PUBLIC;
+
+CREATE FUNCTION ha_fitness_status(
+    OUT name text, OUT can_serve boolean, OUT can_be_promoted boolean, OUT reasons text[], OUT detail text,
+    OUT promotion_time interval, OUT received_lag_bytes bigint, OUT replay_lag_bytes bigint) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
+COMMENT ON FUNCTION ha_fitness_status() IS 'The rows of the view ha_fitness';
+REVOKE ALL ON FUNCTION ha_fitness_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_fitness_status() TO pg_monitor;
+
+CREATE VIEW ha_fitness AS SELECT * FROM ha_fitness_status();
+COMMENT ON VIEW ha_fitness IS 'Whether each member can serve clients and be promoted; nulls if that is unknown';
+COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, most serious first; empty: it has none';
+COMMENT ON COLUMN ha_fitness.detail IS 'Describes the most serious defect';
+COMMENT ON COLUMN ha_fitness.promotion_time IS 'Expected time from winning an election to accepting writes';
+COMMENT ON COLUMN ha_fitness.received_lag_bytes IS 'WAL of the primary that the member has not received';
+COMMENT ON COLUMN ha_fitness.replay_lag_bytes IS 'WAL of the primary that the member has not replayed';
+REVOKE ALL ON ha_fitness FROM PUBLIC;
+GRANT SELECT ON ha_fitness TO pg_monitor;
+
+-- No DDL command adds an OUT parameter.  This way the function keeps its OID, its grants and the views on it.
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_append(proargnames, added.name::pg_catalog.text),
+    proargmodes = pg_catalog.array_append(proargmodes, 'o'::pg_catalog."char"),
+    proallargtypes = pg_catalog.array_append(proallargtypes, added.type::pg_catalog.regtype::pg_catalog.oid)
+FROM (VALUES ('ha_cluster_status()', 'expected_failover_time', 'interval'),
+             ('ha_status()', 'reason_codes', 'pg_catalog.text[]'),
+             ('ha_event_log()', 'cause_code', 'pg_catalog.text')) AS added (function, name, type)
+WHERE oid OPERATOR(pg_catalog.=) added.function::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_members AS SELECT * FROM ha_status();
+COMMENT ON COLUMN ha_members.reason_codes IS 'For programs: any of rewinding, recloning, lower_limits, read_replica and removal_planned';
+CREATE OR REPLACE VIEW ha_events AS SELECT * FROM ha_event_log();
+CREATE OR REPLACE VIEW ha_failovers AS
+    SELECT at, term, old_primary, new_primary, reason AS cause, length, at_risk, cause_code FROM ha_event_log()
+    WHERE code OPERATOR(pg_catalog.=) 'new_primary' AND old_primary IS NOT NULL;
+COMMENT ON COLUMN ha_events.cause_code IS 'Why the primary was lost: switchover, clean_stop, resigned, crash or timeout';
+COMMENT ON COLUMN ha_failovers.cause_code IS 'For programs: switchover, clean_stop, resigned, crash or timeout';
+CREATE OR REPLACE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
+COMMENT ON COLUMN ha_cluster.expected_failover_time IS
+    'Expected write downtime if the primary''s host failed now; null: no failover is possible';
+
+-- The columns after "starved" are those of resource_table in src/core/resources.hpp, in its order.
+CREATE FUNCTION ha_resource_status(
+    OUT name text, OUT age interval, OUT starved text,
+    OUT cpu_cores double precision, OUT cpu_used_ratio double precision, OUT cpu_pressure_ratio double precision,
+    OUT memory_bytes bigint, OUT memory_available_bytes bigint, OUT memory_pressure_ratio double precision,
+    OUT data_disk_bytes bigint, OUT data_disk_free_bytes bigint, OUT wal_disk_bytes bigint, OUT wal_disk_free_bytes bigint,
+    OUT disk_read_bytes_per_second bigint, OUT disk_write_bytes_per_second bigint,
+    OUT disk_busy_ratio double precision, OUT io_pressure_ratio double precision,
+    OUT sessions bigint, OUT max_connections bigint, OUT wal_bytes_per_second bigint, OUT commit_seconds double precision,
+    OUT archive_mode boolean, OUT archive_failure_seconds bigint, OUT last_backup_time timestamptz,
+    OUT pending_restart boolean, OUT server_version bigint, OUT pg_ha_version bigint,
+    OUT config_version bigint, OUT config_drift boolean) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 3;
+COMMENT ON FUNCTION ha_resource_status() IS 'The rows of the view ha_resources';
+CREATE VIEW ha_resources AS SELECT * FROM ha_resource_status();
+COMMENT ON VIEW ha_resources IS 'The last report of each data node about its host and its server; null: not known';
+COMMENT ON COLUMN ha_resources.age IS 'Time since the measurement; members measure every 2 s';
+COMMENT ON COLUMN ha_resources.starved IS 'Any of cpu, memory, io and disk_space, separated by commas; null: none';
+REVOKE ALL ON FUNCTION ha_resource_status() FROM PUBLIC;
+REVOKE ALL ON ha_resources FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_resource_status() TO pg_monitor;
+GRANT SELECT ON ha_resources TO pg_monitor;
+
+CREATE FUNCTION ha_routed_session_status(OUT pid integer, OUT router_address text, OUT read_only boolean,
+    OUT can_move boolean, OUT reason_code text, OUT reason text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
+COMMENT ON FUNCTION ha_routed_session_status() IS 'The rows of the view ha_routed_sessions';
+CREATE VIEW ha_routed_sessions AS SELECT * FROM ha_routed_session_status();
+COMMENT ON VIEW ha_routed_sessions IS 'The sessions on this server that came through pg_ha_router, and which can move';
+REVOKE ALL ON FUNCTION ha_routed_session_status() FROM PUBLIC;
+REVOKE ALL ON ha_routed_sessions FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_routed_session_status() TO pg_monitor;
+GRANT SELECT ON ha_routed_sessions TO pg_monitor;
+
+-- Only src/server/config/store.cpp reads and writes these rows, and says why this is not a table.
+CREATE MATERIALIZED VIEW ha_config_store USING heap AS
+SELECT NULL::bigint AS version, NULL::text AS id, NULL::bigint AS undo_to, NULL::timestamptz AS changed_at,
+       NULL::text AS changed_by, NULL::text AS changes, NULL::text AS settings, NULL::text AS hba, NULL::text AS ident
+WHERE false WITH NO DATA;
+ALTER MATERIALIZED VIEW ha_config_store ALTER changes SET STATISTICS 0, ALTER settings SET STATISTICS 0,
+    ALTER hba SET STATISTICS 0, ALTER ident SET STATISTICS 0;
+COMMENT ON MATERIALIZED VIEW ha_config_store IS 'Internal; read ha_config_history instead';
+REVOKE ALL ON ha_config_store FROM PUBLIC;
+
+CREATE FUNCTION ha_config_set(VARIADIC names_and_values text[]) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_set(text[]) IS 'On the primary: sets settings of PostgreSQL on all members';
+CREATE FUNCTION ha_config_reset(VARIADIC names text[]) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_reset(text[]) IS 'On the primary: returns settings to each member''s own value';
+CREATE FUNCTION ha_config_replace(settings text DEFAULT NULL, hba text DEFAULT NULL, ident text DEFAULT NULL,
+                                  expected_id text DEFAULT NULL) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_replace(text, text, text, text) IS
+    'On the primary: replaces the cluster''s settings, or its lines of pg_hba.conf or pg_ident.conf';
+CREATE FUNCTION ha_config_undo(to_version bigint DEFAULT NULL) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_undo(bigint) IS 'On the primary: takes back the last change, or returns to a version';
+CREATE FUNCTION ha_config_apply() RETURNS void AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_apply() IS 'Rewrites this member''s copy of the cluster''s configuration';
+CREATE FUNCTION ha_config_check() RETURNS void AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_check() IS 'Raises an error unless this member would start with its present files';
+-- It stays open to PUBLIC, and checks for REPLICATION itself: the members' role has a name of the site's choice.
+CREATE FUNCTION ha_config_peer(request text, payload text) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_peer(text, text) IS 'Internal; members call it on each other';
+GRANT EXECUTE ON FUNCTION ha_config_peer(text, text) TO PUBLIC; -- ALTER DEFAULT PRIVILEGES may have removed the default
+
+CREATE FUNCTION ha_config_versions(
+    OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text, OUT changes text,
+    OUT settings text, OUT hba text, OUT ident text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 20;
+COMMENT ON FUNCTION ha_config_versions() IS 'The rows of the view ha_config_history';
+CREATE VIEW ha_config_history AS SELECT * FROM ha_config_versions();
+COMMENT ON VIEW ha_config_history IS 'The newest 1,000 versions of the cluster''s configuration';
+CREATE VIEW ha_config_current AS
+SELECT version, id, settings, hba, ident FROM ha_config_versions()
+UNION ALL SELECT 0, '', '', '', '' ORDER BY 1 DESC LIMIT 1;
+COMMENT ON VIEW ha_config_current IS 'The newest version of the cluster''s configuration; 0: there is none';
+
+CREATE FUNCTION ha_config_status(
+    OUT member text, OUT name text, OUT cluster_value text, OUT value text, OUT configured_value text,
+    OUT source text, OUT pending_restart boolean, OUT overridden boolean) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 30;
+COMMENT ON FUNCTION ha_config_status() IS 'The rows of the view ha_config';
+CREATE VIEW ha_config AS SELECT * FROM ha_config_status();
+COMMENT ON VIEW ha_config IS 'Each member''s value of the cluster''s settings, and of any that needs a restart';
+COMMENT ON COLUMN ha_config.value IS 'The value that the member runs with';
+COMMENT ON COLUMN ha_config.configured_value IS 'The value in the member''s files';
+COMMENT ON COLUMN ha_config.source IS 'Of configured_value: cluster, ALTER SYSTEM, command line, default or a file';
+
+CREATE FUNCTION ha_config_member_status(
+    OUT member text, OUT reachable boolean, OUT version bigint, OUT up_to_date boolean, OUT delayed boolean,
+    OUT pending_restart boolean, OUT problem text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 3;
+COMMENT ON FUNCTION ha_config_member_status() IS 'The rows of the view ha_config_members';
+CREATE VIEW ha_config_members AS SELECT * FROM ha_config_member_status();
+COMMENT ON VIEW ha_config_members IS 'The version of the cluster''s configuration that each data node has loaded';
+
+REVOKE ALL ON FUNCTION ha_config_set(text[]), ha_config_reset(text[]), ha_config_replace(text, text, text, text),
+    ha_config_undo(bigint), ha_config_apply(), ha_config_check(), ha_config_versions(), ha_config_status(),
+    ha_config_member_status() FROM PUBLIC;
+REVOKE ALL ON ha_config_history, ha_config_current, ha_config, ha_config_members FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_config_check(), ha_config_status(), ha_config_member_status() TO pg_monitor;
+GRANT SELECT ON ha_config, ha_config_members TO pg_monitor;
+
+-- Only src/server/backup/store.cpp reads and writes these rows.  Times are in seconds since 1970.
+CREATE MATERIALIZED VIEW ha_backup_store USING heap AS
+SELECT NULL::bigint AS number, NULL::text AS repository, NULL::text AS kind, NULL::text AS outcome,
+       NULL::text AS member, NULL::text AS label, NULL::float8 AS finished, NULL::float8 AS seconds,
+       NULL::float8 AS restore_seconds, NULL::float8 AS restorable_from, NULL::text AS detail
+WHERE false WITH NO DATA;
+COMMENT ON MATERIALIZED VIEW ha_backup_store IS 'Internal; read ha_backup_history instead';
+
+CREATE FUNCTION ha_backup_record(repository text, kind text, outcome text, member text, label text, seconds float8,
+                                 restore_seconds float8, restorable_from float8, detail text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_backup_record(text, text, text, text, text, float8, float8, float8, text) IS
+    'For pg_hactl, on the primary: records the result of a backup or a restore test';
+
+CREATE FUNCTION ha_backup_status(
+    OUT configured boolean, OUT last_backup_at timestamptz, OUT last_backup_age interval, OUT last_backup_label text,
+    OUT last_full_backup_at timestamptz, OUT last_verify_at timestamptz, OUT last_verify_age interval,
+    OUT restore_time interval, OUT restorable_from timestamptz, OUT restorable_to timestamptz, OUT running text,
+    OUT last_failure_at timestamptz, OUT last_failure text, OUT problem text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 1;
+COMMENT ON FUNCTION ha_backup_status() IS 'The row of the view ha_backups';
+CREATE VIEW ha_backups AS SELECT * FROM ha_backup_status();
+COMMENT ON VIEW ha_backups IS 'The last backup, the last restore test, and the time span that can be restored';
+COMMENT ON COLUMN ha_backups.configured IS 'False until pg_hactl backup setup has run; other tools are not shown';
+COMMENT ON COLUMN ha_backups.last_verify_at IS 'The end of the last restore test that succeeded';
+COMMENT ON COLUMN ha_backups.restore_time IS 'How long that test took to restore the backup and replay the WAL';
+COMMENT ON COLUMN ha_backups.restorable_to IS 'All commits before this time are archived; later ones may be, too';
+COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now: backup, verify, check or null';
+COMMENT ON COLUMN ha_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_backups.problem IS 'What needs attention now, as in ha_health; null: nothing';
+
+CREATE FUNCTION ha_backup_runs(
+    OUT finished_at timestamptz, OUT kind text, OUT outcome text, OUT member text, OUT label text,
+    OUT duration interval, OUT restore_time interval, OUT detail text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 200;
+COMMENT ON FUNCTION ha_backup_runs() IS 'The rows of the view ha_backup_history';
+CREATE VIEW ha_backup_history AS SELECT * FROM ha_backup_runs();
+COMMENT ON VIEW ha_backup_history IS 'The results of about the last 200 backups and restore tests, oldest first';
+
+REVOKE ALL ON FUNCTION ha_backup_record(text, text, text, text, text, float8, float8, float8, text),
+    ha_backup_status(), ha_backup_runs() FROM PUBLIC;
+REVOKE ALL ON ha_backup_store, ha_backups, ha_backup_history FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_backup_status(), ha_backup_runs() TO pg_monitor;
+GRANT SELECT ON ha_backups, ha_backup_history TO pg_monitor;
+
+CREATE FUNCTION ha_failover_check(OUT obstacle text, OUT missing_voters text, OUT data_loss text) RETURNS record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_failover_check() IS
+    'Why a forced failover to this server would be refused, or else what it could lose; changes nothing';
+REVOKE ALL ON FUNCTION ha_failover_check() FROM PUBLIC;
+
+CREATE FUNCTION ha_set_voter(voter boolean) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER;
+COMMENT ON FUNCTION ha_set_voter(boolean) IS 'Sets pg_ha.voter on this server, as ALTER SYSTEM and a reload would';
+REVOKE ALL ON FUNCTION ha_set_voter(boolean) FROM PUBLIC;
+
+CREATE FUNCTION ha_drill_table(writer text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET client_min_messages = warning;
+COMMENT ON FUNCTION ha_drill_table(text) IS
+    'For pg_hactl drill: drops public.pg_ha_drill, and creates it again for this role unless that is null';
+REVOKE ALL ON FUNCTION ha_drill_table(text) FROM PUBLIC;
+
+-- src/server/session/requests.cpp describes these three.  The replication role has no fixed name, so the first and the
+-- last are executable by PUBLIC and check the REPLICATION attribute themselves.
+CREATE FUNCTION ha_request_challenge() RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_request_challenge() IS 'For pg_hactl: the challenge for the next request of this session';
+CREATE FUNCTION ha_authorize_request(challenge text, target text, operation text, arguments text[]) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_authorize_request(text, text, text, text[]) IS
+    'For pg_hactl, as a superuser: authorizes one request to another member, and returns the current user';
+REVOKE ALL ON FUNCTION ha_authorize_request(text, text, text, text[]) FROM PUBLIC;
+CREATE FUNCTION ha_run_request(requester text, operation text, arguments text[],
+    OUT row_number integer, OUT column_name text, OUT value text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 1;
+COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
+    'For pg_hactl: runs a request that a superuser has authorized on another member';
+GRANT EXECUTE ON FUNCTION ha_request_challenge(), ha_run_request(text, text, text[]) TO PUBLIC;
+
+CREATE FUNCTION ha_restart(lower_limits boolean DEFAULT false) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+    SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_restart(boolean) IS 'Restarts this server in place, so that new settings take effect';
+CREATE FUNCTION ha_restart_status(
+    OUT pending text[], OUT limits integer[], OUT configured_limits integer[], OUT wal_limits integer[],
+    OUT failure text)
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_restart_status() IS 'The settings that a restart of this server would change';
+REVOKE ALL ON FUNCTION ha_restart(boolean), ha_restart_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_restart_status() TO pg_monitor;
+
+CREATE FUNCTION ha_grant_operator() RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE
+    SET search_path = pg_catalog, pg_temp SET client_min_messages = warning;
+COMMENT ON FUNCTION ha_grant_operator() IS 'Creates the role ha_operator if it is missing, and grants its privileges';
+REVOKE ALL ON FUNCTION ha_grant_operator() FROM PUBLIC;
+
+-- This statement stays last: it grants the functions that src/server/session/operator_role.cpp lists.
+SELECT ha_grant_operator();
