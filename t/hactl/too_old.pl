@@ -9,7 +9,7 @@ use PgHaBackup;
 use PgHaCtl;
 use Test::More;
 
-my $cluster = PgHaBackup->new(nodes => [qw(london paris)]);
+my $cluster = PgHaBackup->new;
 my $ctl = PgHaCtl->new($cluster);
 my ($dir, $pg_hactl) = ($cluster->dir, "$cluster->{bindir}/pg_hactl");
 $cluster->start_with_backups;
