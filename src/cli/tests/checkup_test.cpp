@@ -69,7 +69,7 @@ TEST(Checkup, SeesThatThereWasNoRoomForAWorker) {
     Report report;
     check_servers({full}, report);
     ASSERT_EQ(report.findings().size(), 1u) << report.for_people();
-    EXPECT_NE(report.findings()[0].cure.find("max_worker_processes = 16"), std::string::npos);
+    EXPECT_NE(report.findings()[0].cure.find("config set max_worker_processes=16"), std::string::npos);
 }
 
 TEST(Checkup, ComparesWhatTheNextPrimaryNeeds) {
@@ -96,7 +96,7 @@ TEST(Checkup, ComparesWhatTheNextPrimaryNeeds) {
     check_servers({standby, primary, reader}, report);
     ASSERT_EQ(report.findings().size(), 3u) << report.for_people();
     EXPECT_NE(report.findings()[0].text.find("recovery_target_time"), std::string::npos);
-    EXPECT_NE(report.findings()[1].cure.find("SET shared_preload_libraries = pg_ha,timescaledb;"), std::string::npos);
+    EXPECT_NE(report.findings()[1].cure.find("config set shared_preload_libraries=pg_ha,timescaledb;"), std::string::npos);
     EXPECT_NE(report.findings()[2].text.find(app), std::string::npos);
 }
 

@@ -24,12 +24,12 @@ TEST(Rolling, KnowsWhenNobodyWillEverTakeOver) {
         for (const std::string &reason : reasons)
             rows.push_back({reason});
         View view;
-        view.members = Answer({"reason"}, rows);
+        view.members = Answer({"reason_codes"}, rows);
         return can_ever_switch_over(view);
     };
-    EXPECT_FALSE(possible({"", ""}));
-    EXPECT_FALSE(possible({"", "", "only reads: pg_ha.voter is off"}));
-    EXPECT_TRUE(possible({"", "catching up", ""})) << "it will vote, or is a witness";
+    EXPECT_FALSE(possible({"{}", "{}"}));
+    EXPECT_FALSE(possible({"{}", "{}", "{read_replica}"}));
+    EXPECT_TRUE(possible({"{}", "{lower_limits}", "{}"})) << "it will vote, or is a witness";
 }
 
 } // namespace pg_ha::cli
