@@ -207,10 +207,17 @@ TEST_F(SessionScene, ARequestThatHasOnlyWaitedIsAlwaysSentAgain) {
     EXPECT_EQ(settle(), "CZ");
 }
 
-TEST_F(SessionScene, AListenerMovesAtOnceAndEndsIfTheServerIgnoresItsTicket) {
+TEST_F(SessionScene, AListenerWithATicketMovesAtOnce) {
     report(routing::Mobility{.pin = routing::Pin::listen});
     report(routing::Unavailable{.ends_session = true, .ticket = "ticket"});
     EXPECT_TRUE(session.wants_backend(0));
+    EXPECT_EQ(settle(), "");
+    EXPECT_EQ(counters.sessions_moved, 1U);
+}
+
+TEST_F(SessionScene, AListenerWithoutATicketEnds) {
+    report(routing::Mobility{.pin = routing::Pin::listen});
+    report(routing::Unavailable{.ends_session = true});
     EXPECT_EQ(settle(), "E(57P01)");
     EXPECT_EQ(counters.sessions_ended["listen"], 1U);
 }
