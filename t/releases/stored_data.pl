@@ -76,7 +76,7 @@ sub has_everything {
 sub stored_votes {
     my ($name) = @_;
     $cluster->start($name);
-    $cluster->poll($name, 'SELECT role FROM ha_cluster', qr/^(?!passive|starting)\w/, "$name has read its state");
+    $cluster->poll($name, 'SELECT role FROM ha_cluster', qr/^(?!passive)\w/, "$name has read its state");
     my $votes = join ' ', map { $cluster->sql($name, $_) } $term, $identities;
     $cluster->stop($name);
     return $votes;
