@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "conninfo_value.hpp"
 
+#include <iomanip>
+#include <sstream>
+
 namespace pg_ha {
 
 std::string quote_conninfo(const std::string &value) {
-    std::string quoted = "'";
-    for (const char c : value) {
-        if (c == '\'' || c == '\\')
-            quoted += '\\';
-        quoted += c;
-    }
-    return quoted + "'";
+    return (std::ostringstream() << std::quoted(value, '\'')).str();
 }
 
 } // namespace pg_ha

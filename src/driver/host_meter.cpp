@@ -4,10 +4,9 @@
 // So does the negative rate of a counter that was reset.
 #include "host_meter.hpp"
 
-#include "os/descriptor.hpp"
+#include "os/files.hpp"
 
 #include <charconv>
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
@@ -20,16 +19,6 @@ namespace {
 constexpr double sources_valid_s = 30;
 constexpr std::size_t cpu_number_max = 8191;
 constexpr double sector_bytes = 512;
-
-// Empty if it cannot be read.
-std::string kernel_file(const std::string &path) {
-    const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    std::string text;
-    std::array<char, 4096> piece;
-    for (ssize_t size = 0; file.get() >= 0 && (size = ::read(file.get(), piece.data(), piece.size())) > 0;)
-        text.append(piece.data(), static_cast<std::size_t>(size));
-    return text;
-}
 
 // Removes the text up to and including the separator, and returns it without the separator.
 std::string_view take_until(std::string_view &text, char separator) {
@@ -90,25 +79,25 @@ bool names_controller(std::string_view controllers, std::string_view wanted) {
 // In cores. Version 2 of cgroups has one file, version 1 has two.
 double cpu_quota_of(const std::string &cgroup, bool version_2) {
     if (!version_2)
-        return first_number(kernel_file(cgroup + "/cpu.cfs_quota_us")) /
-               first_number(kernel_file(cgroup + "/cpu.cfs_period_us"));
-    const auto [quota, period] = first_numbers<2>(kernel_file(cgroup + "/cpu.max"));
+        return first_number(os::read_text(cgroup + "/cpu.cfs_quota_us")) /
+               first_number(os::read_text(cgroup + "/cpu.cfs_period_us"));
+    const auto [quota, period] = first_numbers<2>(os::read_text(cgroup + "/cpu.max"));
     return quota / period;
 }
 
 double cpu_seconds_in(const std::string &usage_file) {
-    const std::string text = kernel_file(usage_file);
+    const std::string text = os::read_text(usage_file);
     return usage_file.ends_with("cpu.stat") ? first_number(after_key(text, "usage_usec")) / 1e6
                                             : first_number(text) / 1e9;
 }
 
 // What the cgroup uses, without the page cache that the kernel can drop. Shared buffers are not part of that cache.
 double memory_used_by(const std::string &cgroup) {
-    const double current = first_number(kernel_file(cgroup + "/memory.current"));
+    const double current = first_number(os::read_text(cgroup + "/memory.current"));
     const bool version_2 = !std::isnan(current);
-    const std::string statistics = kernel_file(cgroup + "/memory.stat");
+    const std::string statistics = os::read_text(cgroup + "/memory.stat");
     const std::string prefix = version_2 ? "" : "total_";
-    return (version_2 ? current : first_number(kernel_file(cgroup + "/memory.usage_in_bytes"))) -
+    return (version_2 ? current : first_number(os::read_text(cgroup + "/memory.usage_in_bytes"))) -
            first_number(after_key(statistics, prefix + "active_file ")) -
            first_number(after_key(statistics, prefix + "inactive_file "));
 }
@@ -139,7 +128,7 @@ void HostMeter::find_limits(const std::string &controllers, const std::string &p
             quota = cpu_quota_of(in("cpu", cgroup), version_2);
         if (version_2 || names_controller(controllers, "memory"))
             limit = first_number(
-                kernel_file(in("memory", cgroup) + (version_2 ? "/memory.max" : "/memory.limit_in_bytes")));
+                os::read_text(in("memory", cgroup) + (version_2 ? "/memory.max" : "/memory.limit_in_bytes")));
         if (quota < found.cpu_quota) {
             found.cpu_quota = quota;
             found.cpu_usage_file = in("cpuacct", cgroup) + (version_2 ? "/cpu.stat" : "/cpuacct.usage");
@@ -160,9 +149,9 @@ void HostMeter::find_limits(const std::string &controllers, const std::string &p
 
 HostMeter::Sources HostMeter::find_sources() const {
     Sources found;
-    found.cpus = cpu_set(after_key(kernel_file(root_ + "/proc/self/status"), "Cpus_allowed_list:"));
+    found.cpus = cpu_set(after_key(os::read_text(root_ + "/proc/self/status"), "Cpus_allowed_list:"));
     found.pressure_prefix = root_ + "/proc/pressure/";
-    const std::string cgroups = kernel_file(root_ + "/proc/self/cgroup");
+    const std::string cgroups = os::read_text(root_ + "/proc/self/cgroup");
     for (std::string_view rest = cgroups; !rest.empty();) {
         std::string_view line = take_until(rest, '\n'); // number:controllers:path
         take_until(line, ':');
@@ -183,7 +172,7 @@ HostMeter::Sources HostMeter::find_sources() const {
 
 // Time that the hypervisor has stolen counts as used, and time spent waiting for I/O as idle.
 void HostMeter::measure_cpu(Counters &now, ResourceReport &report) const {
-    const std::string statistics = kernel_file(root_ + "/proc/stat");
+    const std::string statistics = os::read_text(root_ + "/proc/stat");
     double cores = 0;
     now.cpu_ticks = now.cpu_idle_ticks = 0;
     std::string_view rest = statistics;
@@ -212,7 +201,7 @@ void HostMeter::measure_cpu(Counters &now, ResourceReport &report) const {
 
 // A cgroup cannot get more than the host has left, whatever its limit.
 void HostMeter::measure_memory(ResourceReport &report) const {
-    const std::string host = kernel_file(root_ + "/proc/meminfo");
+    const std::string host = os::read_text(root_ + "/proc/meminfo");
     double size = first_number(after_key(host, "MemTotal:")) * 1024;
     double available = first_number(after_key(host, "MemAvailable:")) * 1024;
     if (sources_.memory_limit < size) {
@@ -227,7 +216,7 @@ void HostMeter::measure_memory(ResourceReport &report) const {
 // From the totals, because the kernel's shortest average lags by ten seconds.
 void HostMeter::measure_pressure(Counters &now, ResourceReport &report) const {
     const auto measure = [&](const char *name, double Counters::*stall, Resource resource) {
-        const std::string text = kernel_file(sources_.pressure_prefix + name + sources_.pressure_suffix);
+        const std::string text = os::read_text(sources_.pressure_prefix + name + sources_.pressure_suffix);
         const std::string_view some = after_key(text, "some ");
         now.*stall = first_number(some.substr(some.rfind('=') + 1)) / 1e6;
         report.set(resource, (now.*stall - before_.*stall) / (now.at - before_.at));
@@ -245,7 +234,7 @@ void HostMeter::measure_io(Counters &now, ResourceReport &report) const {
     now.read_bytes = now.written_bytes = 0;
     for (std::size_t i = 0; i < sources_.devices.size(); ++i) {
         constexpr std::size_t sectors_read = 2, sectors_written = 6, busy_ms = 9;
-        const auto fields = first_numbers<busy_ms + 1>(kernel_file(sources_.devices[i]));
+        const auto fields = first_numbers<busy_ms + 1>(os::read_text(sources_.devices[i]));
         now.read_bytes += fields[sectors_read] * sector_bytes;
         now.written_bytes += fields[sectors_written] * sector_bytes;
         now.device_busy[i] = fields[busy_ms] / 1e3;

@@ -6,12 +6,12 @@
 #include "driver/password_file.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/signals_blocked.hpp"
 
 #include <openssl/sha.h>
 
 #include <algorithm>
 #include <array>
-#include <csignal>
 #include <cstdlib>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -161,17 +161,8 @@ MemberReply CredentialKeeper::answer_for_password(const MemberRequest &request, 
 
 // The thread inherits a full signal mask, because PostgreSQL's handlers must run in the main thread.
 MemberReply CredentialKeeper::write_in_background(std::function<void()> write) {
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    try {
-        writing_ = std::async(std::launch::async, std::move(write));
-    } catch (...) {
-        pthread_sigmask(SIG_SETMASK, &before, nullptr);
-        throw;
-    }
-    pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    const os::SignalsBlocked blocked;
+    writing_ = std::async(std::launch::async, std::move(write));
     return {ReplyStatus::pending, "it is writing a file"};
 }
 

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "notify.hpp"
 
+#include "os/descriptor.hpp"
+
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <unistd.h>
 
 namespace pg_ha {
 
@@ -19,12 +20,9 @@ void notify_systemd(const char *state) {
     std::strcpy(address.sun_path, path);
     if (path[0] == '@')
         address.sun_path[0] = '\0'; // the abstract name space
-    const int fd = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return;
+    const Fd fd(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
     const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + std::strlen(path));
-    (void)!::sendto(fd, state, std::strlen(state), MSG_NOSIGNAL, reinterpret_cast<const sockaddr *>(&address), length);
-    ::close(fd);
+    (void)!::sendto(fd.get(), state, std::strlen(state), MSG_NOSIGNAL, reinterpret_cast<const sockaddr *>(&address), length);
 }
 
 } // namespace pg_ha

@@ -3,14 +3,14 @@
 // Names to addresses without ever blocking the caller; see resolver.hpp.
 #include "resolver.hpp"
 
+#include "os/descriptor.hpp"
+#include "os/signals_blocked.hpp"
+
 #include <netdb.h>
-#include <signal.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <mutex>
 #include <system_error>
 #include <thread>
 
@@ -30,12 +30,7 @@ bool numeric_address(const std::string &host, asio::ip::address &out) {
     return !error;
 }
 
-bool ipv6_available() {
-    const int fd = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd >= 0)
-        ::close(fd);
-    return fd >= 0;
-}
+bool ipv6_available() { return Fd(::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0)).get() >= 0; }
 
 Lookup ask_system(const std::string &host) {
     addrinfo hints{};
@@ -58,27 +53,7 @@ Lookup ask_system(const std::string &host) {
     return out;
 }
 
-// Signals are PostgreSQL's business, and PostgreSQL lives in the thread that starts this one.
-void start_without_signals(std::function<void()> body) {
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    try {
-        std::thread(std::move(body)).detach();
-    } catch (...) {
-        pthread_sigmask(SIG_SETMASK, &before, nullptr);
-        throw;
-    }
-    pthread_sigmask(SIG_SETMASK, &before, nullptr);
-}
-
 } // namespace
-
-struct Resolver::Background {
-    std::mutex mutex;
-    bool done = false;
-    Lookup result;
-};
 
 Resolver::Resolver(Endpoint endpoint, LookupFunction lookup)
     : endpoint_(std::move(endpoint)), lookup_(lookup ? std::move(lookup) : ask_system) {}
@@ -109,24 +84,21 @@ void Resolver::start_lookup() {
         return;
     }
     const auto now = std::chrono::steady_clock::now();
-    if (background_ || now < next_lookup_)
+    if (background_.valid() || now < next_lookup_)
         return;
     next_lookup_ = now + lookup_interval;
-    auto shared = std::make_shared<Background>();
-    const auto look = [shared, lookup = lookup_, host = endpoint_.host] {
-        Lookup result;
+    std::packaged_task<Lookup()> look([lookup = lookup_, host = endpoint_.host] {
         try {
-            result = lookup(host);
+            return lookup(host);
         } catch (...) {
-            result.error = "out of memory";
+            return Lookup{{}, "out of memory"};
         }
-        const std::lock_guard lock(shared->mutex);
-        shared->result = std::move(result);
-        shared->done = true;
-    };
+    });
     try {
-        start_without_signals(look);
-        background_ = std::move(shared);
+        std::future<Lookup> result = look.get_future();
+        const os::SignalsBlocked blocked; // PostgreSQL's handlers must run in the main thread
+        std::thread(std::move(look)).detach();
+        background_ = std::move(result);
     } catch (const std::system_error &busy) { // no thread to be had: a member that is not found now is asked for later
         error_ = busy.what();
     }
@@ -134,16 +106,9 @@ void Resolver::start_lookup() {
 
 // True: there are addresses from a new lookup.
 bool Resolver::take_result() {
-    if (!background_)
+    if (!background_.valid() || background_.wait_for(std::chrono::seconds(0)) != std::future_status::ready)
         return false;
-    Lookup result;
-    {
-        const std::lock_guard lock(background_->mutex); // held by the thread for a few moves only
-        if (!background_->done)
-            return false;
-        result = std::move(background_->result);
-    }
-    background_.reset();
+    const Lookup result = background_.get();
     error_ = result.error;
     if (!error_.empty())
         return false; // addresses known from before stay: better an old address than none

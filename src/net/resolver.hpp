@@ -3,7 +3,7 @@
 // From pg_ha.peers and pg_ha.listen_addresses to addresses.  Numeric addresses and "localhost"
 // (always 127.0.0.1) need no lookup.  Other names need getaddrinfo, which may block for many seconds:
 // it runs in a thread of its own that calls nothing else, has every signal blocked and hands its
-// result over under a lock.  So a name server that hangs delays a new link, never a heartbeat.
+// result over in a future.  So a name server that hangs delays a new link, never a heartbeat.
 // A name is looked up when there is no address yet or all known ones failed, at most once in 5 s.  An address where
 // somebody else answers has failed, too: it may have been the peer's until a moment ago.
 #pragma once
@@ -14,7 +14,7 @@
 
 #include <chrono>
 #include <functional>
-#include <memory>
+#include <future>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,14 +36,12 @@ public:
     bool may_resolve_to(const boost::asio::ip::tcp::endpoint &address);
 
 private:
-    struct Background; // what the thread and this object share
-
     void start_lookup();
     bool take_result();
 
     Endpoint endpoint_;
     LookupFunction lookup_;
-    std::shared_ptr<Background> background_; // while a lookup is under way
+    std::future<Lookup> background_; // valid while a lookup is under way
     std::vector<boost::asio::ip::tcp::endpoint> addresses_;
     std::optional<boost::asio::ip::tcp::endpoint> suggested_;
     std::size_t index_ = 0;

@@ -8,11 +8,12 @@
 #include "os/strings.hpp"
 #include "os/user_text.hpp"
 
+#include <boost/endian/conversion.hpp>
+
 #include <cerrno>
 #include <fcntl.h>
 #include <stdexcept>
 #include <string_view>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>
@@ -27,16 +28,8 @@ constexpr std::size_t cluster_digits = 32;
 constexpr std::size_t secret_digits = 64;
 
 void fill_random(void *data, std::size_t size) {
-    auto *bytes = static_cast<unsigned char *>(data);
-    while (size > 0) {
-        const ssize_t n = ::getrandom(bytes, size, 0);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            throw std::system_error(errno, std::generic_category(), "could not get random numbers");
-        bytes += n;
-        size -= static_cast<std::size_t>(n);
-    }
+    if (::getentropy(data, size) != 0)
+        throw std::system_error(errno, std::generic_category(), "could not get random numbers");
 }
 
 // A word, blanks and that many hexadecimal digits.
@@ -48,13 +41,6 @@ void parse_line(std::string_view line, std::size_t number, std::string_view word
         throw os::TextError("is damaged: line " + std::to_string(number) + " must be \"" + std::string(word) + "\" and " +
                             std::to_string(digits) + " hexadecimal digits");
     std::copy(bytes->begin(), bytes->end(), out);
-}
-
-std::uint64_t big_endian(const std::uint8_t *bytes) {
-    std::uint64_t value = 0;
-    for (int i = 0; i < 8; ++i)
-        value = value << 8 | bytes[i];
-    return value;
 }
 
 } // namespace
@@ -73,7 +59,7 @@ ClusterSecret secret_from_text(std::string_view text) {
         }
         std::array<std::uint8_t, 16> cluster{};
         parse_line(line, number, cluster_word, cluster_digits, cluster.data());
-        secret = ClusterSecret{{big_endian(cluster.data()), big_endian(cluster.data() + 8)}};
+        secret = ClusterSecret{{boost::endian::load_big_u64(cluster.data()), boost::endian::load_big_u64(cluster.data() + 8)}};
     }
     if (!secret)
         throw os::TextError("is damaged: it is empty");

@@ -4,7 +4,6 @@
 #include "witness.hpp"
 
 #include "os/log.hpp"
-#include "os/descriptor.hpp"
 
 #include <cerrno>
 #include <fcntl.h>
@@ -139,13 +138,13 @@ DurableState choose_identity(StateFile &file, const WitnessSettings &settings, c
 Witness::Witness(WitnessSettings settings)
     : settings_(std::move(settings)), source_(settings_.section), credentials_(credentials_of(settings_)),
       file_(open_state(settings_)), state_(choose_identity(file_, settings_, credentials_.secret, source_)),
-      postgres_({}, [this](const std::string &line) { write_log(LogLevel::info, source_, line); }), runtime_(callbacks()) {
+      postgres_({}, [this](const std::string &line) { write_log(LogLevel::info, source_, line); }), runtime_(callbacks()),
+      wake_fd_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {
+    if (wake_fd_.get() < 0)
+        throw std::system_error(errno, std::generic_category(), "could not create an eventfd");
     if (!begin_run(state_, file_))
         refuse("could not write the state file in \"" + settings_.state_directory + "\"", "Check the disk and its free space.");
-    wake_fd_ = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    if (wake_fd_ < 0)
-        throw std::system_error(errno, std::generic_category(), "could not create an eventfd");
-    runtime_.watch(wake_fd_, [this] { take_requests(); });
+    runtime_.watch(wake_fd_.get(), [this] { take_requests(); });
     try {
         open_network();
     } catch (const std::system_error &error) {
@@ -154,11 +153,6 @@ Witness::Witness(WitnessSettings settings)
     driver_.emplace(Ports{runtime_, file_, runtime_, postgres_, &disk_}, core_settings(settings_, credentials_.secret.cluster), state_, LocalState{},
                     make_secret().cluster.high);
     driver_->start();
-}
-
-Witness::~Witness() {
-    if (wake_fd_ >= 0)
-        ::close(wake_fd_);
 }
 
 NetCallbacks Witness::callbacks() {
@@ -223,7 +217,7 @@ void Witness::keep_network_current() {
 
 void Witness::take_requests() {
     std::uint64_t count = 0;
-    (void)!::read(wake_fd_, &count, sizeof(count));
+    (void)!::read(wake_fd_.get(), &count, sizeof(count));
     std::optional<WitnessSettings> fresh;
     {
         const std::lock_guard lock(requests_);
@@ -256,7 +250,7 @@ void Witness::reload_credentials() {
 
 void Witness::wake() const {
     const std::uint64_t one = 1;
-    (void)!::write(wake_fd_, &one, sizeof(one));
+    (void)!::write(wake_fd_.get(), &one, sizeof(one));
 }
 
 void Witness::request_stop() {

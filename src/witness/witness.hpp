@@ -16,6 +16,7 @@
 #include "net/credential_keeper.hpp"
 #include "net/disk_thread.hpp"
 #include "net/runtime.hpp"
+#include "os/descriptor.hpp"
 
 #include <mutex>
 #include <optional>
@@ -27,7 +28,6 @@ public:
     // Reads the secret, takes the state directory and opens the port.  Throws std::runtime_error
     // with what is wrong and a hint.
     explicit Witness(WitnessSettings settings);
-    ~Witness();
 
     void run(); // until request_stop(); throws what ends it early
     void request_stop();
@@ -56,7 +56,7 @@ private:
     std::optional<Driver> driver_;
     NodeId opened_as_ = NodeId::none;
 
-    int wake_fd_ = -1;
+    Fd wake_fd_;
     std::mutex requests_;
     bool stop_ = false;
     std::optional<WitnessSettings> fresh_;

@@ -5,6 +5,7 @@
 // the two match.  If it later finds a new setting and the same lease, the setting was changed and takes effect.
 #include "core/kept_settings.hpp"
 #include "os/descriptor.hpp"
+#include "os/files.hpp"
 
 #include "configuration_files.hpp"
 #include "shared/guc.hpp"
@@ -14,7 +15,6 @@ extern "C" {
 #include "common/file_perm.h"
 }
 
-#include <fstream>
 #include <sys/stat.h>
 
 namespace pg_ha {
@@ -30,10 +30,7 @@ std::string lease_text(Duration lease, bool learned) {
 
 } // namespace
 
-CachedFile::CachedFile(std::string path) : path_(std::move(path)) {
-    std::ifstream file(path_);
-    std::getline(file, text_, '\0');
-}
+CachedFile::CachedFile(std::string path) : path_(std::move(path)), text_(os::read_text(path_)) {}
 
 void CachedFile::store(const std::string &text, Driver &driver, Instant now) {
     if (text == text_ && (!unwritten_ || now < retry_due_))

@@ -8,9 +8,9 @@
 #include "machine.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/files.hpp"
+#include "os/strings.hpp"
 #include "shared/guc.hpp"
-
-#include <fstream>
 
 namespace pg_ha {
 
@@ -18,12 +18,7 @@ namespace {
 
 std::string file_beside_state() { return std::string(state_directory()) + "/machine"; }
 
-std::string first_line(const std::string &path) {
-    std::ifstream in(path);
-    std::string line;
-    std::getline(in, line);
-    return line;
-}
+std::string first_line(const std::string &path) { return os::split(os::read_text(path), '\n').front(); }
 
 std::string this_machine() {
     const std::string id = first_line("/etc/machine-id");

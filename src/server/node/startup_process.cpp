@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "startup_process.hpp"
 
+#include "os/files.hpp"
 #include "probes/process_state.hpp"
 #include "process.hpp"
-#include "shared/wal_files.hpp"
 
 extern "C" {
 #include "utils/wait_event.h"
@@ -41,9 +41,7 @@ struct ProcessStat {
 
 // See proc_pid_stat(5). The command name, in parentheses, may contain any character.
 ProcessStat read_stat(int pid) {
-    std::string text(1024, '\0');
-    const ssize_t length = read_start_of(("/proc/" + std::to_string(pid) + "/stat").c_str(), text.data(), text.size());
-    text.resize(length > 0 ? static_cast<std::size_t>(length) : 0);
+    const std::string text = os::read_text("/proc/" + std::to_string(pid) + "/stat");
     std::istringstream fields(text.substr(text.rfind(')') + 1));
     ProcessStat stat;
     fields >> stat.state;
