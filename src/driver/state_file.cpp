@@ -64,14 +64,8 @@ std::string make_slot(const DurableState &state) {
     return slot;
 }
 
-struct Contents {
-    StateCondition condition = StateCondition::missing;
-    DurableState state;
-};
-
-Contents newest_valid(std::string_view file) {
-    Contents best;
-    best.condition = StateCondition::corrupt;
+StateView newest_valid(std::string_view file) {
+    StateView best{StateCondition::corrupt, {}};
     for (std::size_t slot = 0; slot < 2; ++slot) {
         if (file.size() < slot * slot_bytes + sizeof(SlotHeader))
             continue;
@@ -92,10 +86,10 @@ Contents newest_valid(std::string_view file) {
     return best;
 }
 
-Contents read_contents(const std::string &path) {
+StateView read_contents(const std::string &path) {
     const Fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (fd.get() < 0 && errno == ENOENT)
-        return {};
+        return {StateCondition::missing, {}};
     if (fd.get() < 0)
         fail("open file", path);
     return newest_valid(read_up_to(fd.get(), file_bytes, path));
@@ -160,7 +154,7 @@ StateFile::~StateFile() {
 
 void StateFile::load() {
     const std::string path = directory_ + "/state";
-    Contents contents = read_contents(path);
+    StateView contents = read_contents(path);
     condition_ = contents.condition;
     loaded_ = std::move(contents.state);
     if (condition_ == StateCondition::valid && !echo_path_.empty()) {
@@ -219,10 +213,10 @@ StateView read_state(const std::string &directory, const std::string &echo) {
     const auto look = [&] {
         // The echo first: a holder of the lock who saves meanwhile is at most ahead of it.
         const std::optional<Echo> seen = echo.empty() ? std::nullopt : read_echo(echo);
-        Contents contents = read_contents(directory + "/state");
+        StateView contents = read_contents(directory + "/state");
         if (contents.condition == StateCondition::valid && !echo.empty())
             contents.condition = judge(contents.state, seen);
-        return StateView{contents.condition, std::move(contents.state)};
+        return contents;
     };
     StateView view = look();
     // Such a holder may write both slots, and the echo, while this reads; a second look settles it.

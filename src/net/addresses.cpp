@@ -8,19 +8,18 @@
 
 #include <algorithm>
 #include <arpa/inet.h>
+#include <charconv>
 
 namespace pg_ha {
 
 namespace {
 
 std::optional<std::uint16_t> parse_port(const std::string &text) {
-    const bool digits = std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
-    if (text.empty() || text.size() > 5 || !digits)
+    std::uint16_t port = 0; // stays 0 if the number is too large
+    const char *end = text.data() + text.size();
+    if (text.size() > 5 || std::from_chars(text.data(), end, port).ptr != end || port == 0)
         return std::nullopt;
-    const unsigned long port = std::stoul(text);
-    if (port == 0 || port > 65535)
-        return std::nullopt;
-    return static_cast<std::uint16_t>(port);
+    return port;
 }
 
 bool plain_host(const std::string &host) {

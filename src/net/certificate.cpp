@@ -26,11 +26,6 @@ constexpr std::int64_t renew_before_end_s = 14 * 86400;
 
 std::string quoted(const std::string &path) { return "\"" + path + "\""; }
 
-std::string last_reason() {
-    const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    return reason != nullptr ? reason : "unknown error";
-}
-
 void require_all(const CertificateFiles &files) {
     if (files.certificate.empty() || files.key.empty() || files.authorities.empty())
         throw CredentialError("ssl_cert_file, ssl_key_file and ssl_ca_file must be set together, but one of them is not set",
@@ -72,7 +67,7 @@ int judge_list(int good, X509_STORE_CTX *work) {
 
 void loaded(int result, const char *what, const std::string &path, const std::string &hint) {
     if (result != 1)
-        throw CredentialError(std::string(what) + " file " + quoted(path) + " cannot be used: " + last_reason(), hint);
+        throw CredentialError(std::string(what) + " file " + quoted(path) + " cannot be used: " + last_tls_reason(), hint);
 }
 
 std::int64_t seconds_of(const ASN1_TIME *time) {
@@ -84,6 +79,11 @@ std::int64_t seconds_of(const ASN1_TIME *time) {
 
 } // namespace
 
+std::string last_tls_reason() {
+    const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+    return reason != nullptr ? reason : "unknown error";
+}
+
 Certificate::Certificate(const CertificateFiles &files, const std::string &host) {
     require_all(files);
     look_at("certificate", files.certificate);
@@ -92,7 +92,7 @@ Certificate::Certificate(const CertificateFiles &files, const std::string &host)
     loaded_.reset(SSL_CTX_new(TLS_method()));
     SSL_CTX *context = loaded_.get();
     if (context == nullptr)
-        throw CredentialError("could not set up TLS: " + last_reason(), "Check the available memory.");
+        throw CredentialError("could not set up TLS: " + last_tls_reason(), "Check the available memory.");
     ERR_clear_error();
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
     loaded(SSL_CTX_use_certificate_chain_file(context, files.certificate.c_str()), "certificate", files.certificate,
@@ -137,7 +137,7 @@ void Certificate::use_in(SSL_CTX *context) const {
     SSL_CTX_get0_chain_certs(loaded_.get(), &chain);
     if (SSL_CTX_use_cert_and_key(context, SSL_CTX_get0_certificate(loaded_.get()), SSL_CTX_get0_privatekey(loaded_.get()), chain, 1) != 1 ||
         SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
-        throw std::runtime_error("could not set up TLS: " + last_reason());
+        throw std::runtime_error("could not set up TLS: " + last_tls_reason());
     SSL_CTX_set1_cert_store(context, SSL_CTX_get_cert_store(loaded_.get()));
 }
 
@@ -172,7 +172,7 @@ std::string make_self_signed_certificate() {
         !ASN1_TIME_set_string_X509(X509_getm_notAfter(made), "21000101000000Z") || !X509_set_pubkey(made, key.get()) ||
         !X509_sign(made, key.get(), EVP_sha256()) || !PEM_write_bio_X509(pem.get(), made) ||
         !PEM_write_bio_PrivateKey(pem.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr))
-        throw std::runtime_error("could not make a certificate: " + last_reason());
+        throw std::runtime_error("could not make a certificate: " + last_tls_reason());
     char *text = nullptr;
     const long size = BIO_get_mem_data(pem.get(), &text);
     return {text, static_cast<std::size_t>(size)};

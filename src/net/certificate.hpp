@@ -15,6 +15,8 @@
 
 namespace pg_ha {
 
+std::string last_tls_reason(); // of OpenSSL's newest error
+
 class Certificate {
 public:
     // Throws CredentialError unless other members that read the same authorities would accept it for this host.

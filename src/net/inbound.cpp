@@ -225,9 +225,7 @@ void Listener::accepted(tcp::socket socket) {
     if (address.is_v6() && address.to_v6().is_v4_mapped())
         address = asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6());
     make_room();
-    const Duration timeout = std::clamp<Duration>(15 * network_.heartbeat_interval(), std::chrono::seconds(2),
-                                                  std::chrono::seconds(15));
-    set_link_options(socket, timeout);
+    set_link_options(socket, network_.heartbeat_interval());
     inbound_.push_back(std::make_shared<Inbound>(*this, std::move(socket), address));
     const std::shared_ptr<Inbound> inbound = inbound_.back();
     inbound->start();
@@ -300,8 +298,7 @@ bool Listener::has_duplicate(const Greeting &peer) const {
     if (claim == Claim::address)
         return false;
     const auto now = SteadyClock::now();
-    const auto alive = std::max<SteadyClock::duration>(
-        alive_time, std::chrono::duration_cast<SteadyClock::duration>(2 * network_.heartbeat_interval()));
+    const Duration alive = std::max<Duration>(alive_time, 2 * network_.heartbeat_interval());
     return std::any_of(inbound_.begin(), inbound_.end(), [&](const std::shared_ptr<Inbound> &inbound) {
         const Greeting &other = inbound->peer();
         if (!inbound->established() || other.nonce == peer.nonce || now - inbound->last_heard() >= alive)

@@ -27,23 +27,21 @@ constexpr auto short_life = seconds(1);
 constexpr unsigned short_lives_max = 3; // then even a loss is followed by a pause
 constexpr unsigned hasty_dials_max = 8; // while a dying peer's kernel still accepts, 1 ms to 128 ms apart
 
-SteadyClock::duration steady(Duration duration) { return std::chrono::duration_cast<SteadyClock::duration>(duration); }
-
-Duration link_timeout(Duration heartbeat_interval) {
-    return std::clamp<Duration>(15 * heartbeat_interval, seconds(2), seconds(15));
-}
-
 } // namespace
 
 Link::Link(Network &network, Endpoint endpoint)
     : network_(network), endpoint_(std::move(endpoint)), resolver_(endpoint_, network.lookup()), socket_(network.io()),
       timer_(network.io()) {}
 
-void Link::close() {
-    state_ = State::closed;
+void Link::drop_channel() {
     if (channel_)
         channel_->close();
     channel_.reset();
+}
+
+void Link::close() {
+    state_ = State::closed;
+    drop_channel();
     boost::system::error_code ignored;
     socket_.close(ignored);
     timer_.cancel();
@@ -69,10 +67,10 @@ void Link::dial(bool last_address_failed) {
         connect_failed(error);
         return;
     }
-    set_link_options(socket_, link_timeout(network_.heartbeat_interval()));
+    set_link_options(socket_, network_.heartbeat_interval());
     socket_.async_connect(target_,
                           [self = shared_from_this()](const boost::system::error_code &result) { self->connected(result); });
-    timer_.expires_after(steady(connect_patience));
+    timer_.expires_after(connect_patience);
     timer_.async_wait([self = shared_from_this()](const boost::system::error_code &cancelled) {
         if (!cancelled && self->state_ == State::connecting) {
             boost::system::error_code ignored;
@@ -169,12 +167,10 @@ void Link::found(const Greeting &peer) {
 
 // Nobody here to whom a link is missing.  A name may have other addresses, or soon another one.
 void Link::rest(State state) {
-    if (channel_)
-        channel_->close();
-    channel_.reset();
+    drop_channel();
     state_ = state;
     ++refusals_;
-    timer_.expires_after(steady(pace_refused()));
+    timer_.expires_after(pace_refused());
     timer_.async_wait([self = shared_from_this(), state](const boost::system::error_code &cancelled) {
         if (cancelled || self->state_ != state)
             return;
@@ -188,9 +184,7 @@ void Link::rest(State state) {
 
 void Link::refused(const std::string &what) {
     network_.log(NetLogLevel::warning, "refused/" + address(), "no link to peer " + describe() + ": " + what);
-    if (channel_)
-        channel_->close();
-    channel_.reset();
+    drop_channel();
     lost_ = false;
     refusal_ = what;
     ++refusals_;
@@ -234,16 +228,13 @@ void Link::not_taken(const std::string &refusal) {
         refused(not_taken_because_);
         return;
     }
-    if (channel_)
-        channel_->close();
-    channel_.reset();
+    drop_channel();
     dial(false);
 }
 
 void Link::prove_anew() {
     network_.log(NetLogLevel::debug, {}, "link to peer " + describe() + " is closed in order to reconnect");
-    channel_->close();
-    channel_.reset();
+    drop_channel();
     offer_ = 0;
     dial(false);
 }
@@ -269,7 +260,7 @@ void Link::established_lost(const Closure &closure) {
 void Link::wait_and_dial(Duration delay, bool last_address_failed) {
     state_ = State::waiting;
     offer_ = 0;
-    timer_.expires_after(steady(delay));
+    timer_.expires_after(delay);
     timer_.async_wait([self = shared_from_this(), last_address_failed](const boost::system::error_code &cancelled) {
         if (!cancelled && self->state_ == State::waiting)
             self->dial(last_address_failed);

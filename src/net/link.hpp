@@ -65,6 +65,7 @@ private:
         closed,
     };
 
+    void drop_channel();
     void dial(bool last_address_failed);
     void connected(const boost::system::error_code &error);
     void connect_failed(const boost::system::error_code &error);

@@ -329,7 +329,8 @@ bool Network::has_unsent() const {
            });
 }
 
-void set_link_options(asio::ip::tcp::socket &socket, Duration timeout) {
+void set_link_options(asio::ip::tcp::socket &socket, Duration heartbeat_interval) {
+    const Duration timeout = std::clamp<Duration>(15 * heartbeat_interval, std::chrono::seconds(2), std::chrono::seconds(15));
     boost::system::error_code ignored; // each is an improvement, none a condition
     socket.native_non_blocking(true, ignored);
     socket.set_option(asio::ip::tcp::no_delay(true), ignored);

@@ -108,7 +108,7 @@ private:
     boost::asio::steady_timer tick_;
 };
 
-// On every connection: no delay, and half-open links end (`timeout`: unanswered data).
-void set_link_options(boost::asio::ip::tcp::socket &socket, Duration timeout);
+// On every connection: no delay, and half-open links end.
+void set_link_options(boost::asio::ip::tcp::socket &socket, Duration heartbeat_interval);
 
 } // namespace pg_ha

@@ -27,11 +27,6 @@ constexpr unsigned char tls_aes_128_gcm_sha256[] = {0x13, 0x01};
 constexpr long certificates_bytes_max = 32 * 1024; // that a stranger may send
 constexpr std::string_view session_context = "pg_ha";
 
-std::string last_tls_reason() {
-    const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    return reason != nullptr ? reason : "unknown error";
-}
-
 // Tells nothing of 256 random bits.
 std::string name_of(const SecretKey &key) {
     std::array<unsigned char, 32> digest{};
