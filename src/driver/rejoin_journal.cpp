@@ -11,6 +11,7 @@
 
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/user_text.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -18,7 +19,7 @@
 #include <cstdio>
 #include <fcntl.h>
 #include <stdexcept>
-#include <system_error>
+#include <type_traits>
 #include <unistd.h>
 #include <utility>
 #include <vector>
@@ -71,7 +72,18 @@ template <class Number> Number number(const std::string &text) {
     return value;
 }
 
-std::string text_of(Position p) { return std::to_string(raw(p.timeline)) + "/" + std::to_string(raw(p.lsn)); }
+template <class Value> std::string value_text(const Value &value) {
+    if constexpr (std::is_same_v<Value, std::string>)
+        return value;
+    else if constexpr (std::is_same_v<Value, RejoinPhase>)
+        return to_string(value);
+    else if constexpr (std::is_same_v<Value, Position>)
+        return value_text(value.timeline) + "/" + value_text(value.lsn);
+    else if constexpr (std::is_enum_v<Value>)
+        return std::to_string(raw(value));
+    else
+        return std::to_string(value);
+}
 
 Position position(const std::string &text) {
     const std::size_t slash = text.find('/');
@@ -88,131 +100,92 @@ RejoinPhase phase(const std::string &text) {
     throw RejoinOfOtherVersion("an unknown phase: " + text);
 }
 
-void set(RejoinJournal &j, const std::string &name, const std::string &value) {
-    if (name.starts_with("candidate."))
-        j.candidates[name.substr(10)] = value;
-    else if (name.starts_with("parameter."))
-        j.parameters[name.substr(10)] = value;
-    else if (name.starts_with("file."))
-        j.files[name.substr(5)] = value;
-    else if (name == "files_before")
-        j.files_before = number<std::uint32_t>(value);
-    else if (name == "old_server")
-        j.old_server = value;
-    else if (name == "extension_files")
-        j.extension_files = value;
-    else if (name == "phase")
-        j.phase = phase(value);
-    else if (name == "postmaster")
-        j.postmaster = number<std::int64_t>(value);
-    else if (name == "postmaster_started")
-        j.postmaster_started = number<std::int64_t>(value);
-    else if (name == "data_directory")
-        j.data_directory = value;
-    else if (name == "config_file")
-        j.config_file = value;
-    else if (name == "program_directory")
-        j.program_directory = value;
-    else if (name == "system_identifier")
-        j.system_identifier = number<std::uint64_t>(value);
-    else if (name == "clone")
-        j.clone = value;
-    else if (name == "self")
-        j.self = static_cast<NodeId>(number<std::uint64_t>(value));
-    else if (name == "leader")
-        j.primary = value;
-    else if (name == "conninfo")
-        j.conninfo = value;
-    else if (name == "term")
-        j.term = static_cast<Term>(number<std::uint32_t>(value));
-    else if (name == "timeline")
-        j.timeline = static_cast<Timeline>(number<std::uint32_t>(value));
-    else if (name == "own")
-        j.own = position(value);
-    else if (name == "fork")
-        j.fork = position(value);
-    else if (name == "numbers_shared")
-        j.numbers_shared = value == "1";
-    else if (name == "by_operator")
-        j.by_operator = value == "1";
-    else if (name == "own_segments")
-        j.own_segments = value;
-    else if (name == "restore_command")
-        j.restore_command = value;
-    else if (name == "aside")
-        j.aside = value;
-    else if (name == "rewinds")
-        j.rewinds = number<unsigned>(value);
-    else if (name == "hidden")
-        j.hidden = value == "1";
-    else if (name == "rewinds_failed")
-        j.rewinds_failed = number<unsigned>(value);
-    else if (name == "failures")
-        j.failures = number<unsigned>(value);
-    else if (name == "began_at")
-        j.began_at = number<std::int64_t>(value);
-    else if (name == "at")
-        j.at = number<std::int64_t>(value);
-    else if (name == "text")
-        j.text = value;
-    else if (name == "reported")
-        j.reported = value == "1";
-    else if (name != "needed") // which a journal of release 1.1 may have
+template <class Value> Value parse_value(const std::string &text) {
+    if constexpr (std::is_same_v<Value, std::string>)
+        return text;
+    else if constexpr (std::is_same_v<Value, RejoinPhase>)
+        return phase(text);
+    else if constexpr (std::is_same_v<Value, Position>)
+        return position(text);
+    else if constexpr (std::is_same_v<Value, bool>)
+        return text == "1";
+    else if constexpr (std::is_enum_v<Value>)
+        return Value{number<std::underlying_type_t<Value>>(text)};
+    else
+        return number<Value>(text);
+}
+
+// Calls field(name, value, is_written) in the order of the file. The name of a map is the prefix of its keys.
+template <class Journal, class Field> void for_each_field(Journal &j, const Field &field) {
+    const bool begun = j.phase == RejoinPhase::requested || rejoin_unfinished(j.phase);
+    field("phase", j.phase, true);
+    field("postmaster", j.postmaster, true);
+    field("postmaster_started", j.postmaster_started, true);
+    field("data_directory", j.data_directory, true);
+    field("config_file", j.config_file, true);
+    field("program_directory", j.program_directory, true);
+    field("system_identifier", j.system_identifier, true);
+    field("clone", j.clone, !j.clone.empty());
+    field("self", j.self, true);
+    field("leader", j.primary, true);
+    field("conninfo", j.conninfo, true);
+    field("term", j.term, true);
+    field("timeline", j.timeline, true);
+    field("own", j.own, true);
+    field("fork", j.fork, true);
+    field("numbers_shared", j.numbers_shared, true);
+    field("by_operator", j.by_operator, j.by_operator && begun);
+    field("own_segments", j.own_segments, !j.own_segments.empty() && begun);
+    field("old_server", j.old_server, j.joins());
+    field("extension_files", j.extension_files, j.joins());
+    field("files_before", j.files_before, j.joins());
+    field("file.", j.files, begun); // the secret and the password of a join stay no longer than it needs them
+    field("candidate.", j.candidates, begun || !j.joins());
+    field("parameter.", j.parameters, true);
+    field("restore_command", j.restore_command, !j.restore_command.empty() && begun);
+    field("aside", j.aside, true);
+    field("rewinds", j.rewinds, true);
+    field("hidden", j.hidden, true);
+    field("rewinds_failed", j.rewinds_failed, true);
+    field("failures", j.failures, true);
+    field("began_at", j.began_at, true);
+    field("at", j.at, true);
+    field("text", j.text, true);
+    field("reported", j.reported, true);
+}
+
+template <class Value> constexpr bool is_map = std::is_same_v<Value, std::map<std::string, std::string>>;
+
+void set(RejoinJournal &journal, const std::string &name, const std::string &text) {
+    bool is_known = name == "needed"; // which a journal of release 1.1 may have
+    for_each_field(journal, [&]<class Value>(std::string_view field, Value &value, bool /*is_written*/) {
+        if (is_map<Value> ? !name.starts_with(field) : name != field)
+            return;
+        is_known = true;
+        if constexpr (is_map<Value>)
+            value[name.substr(field.size())] = text;
+        else
+            value = parse_value<Value>(text);
+    });
+    if (!is_known)
         throw RejoinOfOtherVersion("an unknown name: " + name);
 }
 
-std::string to_text(const RejoinJournal &j) {
+std::string to_text(const RejoinJournal &journal) {
     std::string out;
     const auto add = [&out](const std::string &name, const std::string &value) {
         out += escaped(name, ' ' + 1) + " " + escaped(value, ' ') + "\n"; // a space ends the name
     };
     add("format", std::to_string(rejoin_format));
-    add("phase", to_string(j.phase));
-    add("postmaster", std::to_string(j.postmaster));
-    add("postmaster_started", std::to_string(j.postmaster_started));
-    add("data_directory", j.data_directory);
-    add("config_file", j.config_file);
-    add("program_directory", j.program_directory);
-    add("system_identifier", std::to_string(j.system_identifier));
-    if (!j.clone.empty()) // a helper that does not know the name must still understand the other requests
-        add("clone", j.clone);
-    add("self", std::to_string(raw(j.self)));
-    add("leader", j.primary);
-    add("conninfo", j.conninfo);
-    add("term", std::to_string(raw(j.term)));
-    add("timeline", std::to_string(raw(j.timeline)));
-    add("own", text_of(j.own));
-    add("fork", text_of(j.fork));
-    add("numbers_shared", j.numbers_shared ? "1" : "0");
-    const bool begun = j.phase == RejoinPhase::requested || rejoin_unfinished(j.phase);
-    if (j.by_operator && begun)
-        add("by_operator", "1");
-    if (!j.own_segments.empty() && begun)
-        add("own_segments", j.own_segments);
-    if (j.joins()) {
-        add("old_server", j.old_server);
-        add("extension_files", j.extension_files);
-        add("files_before", std::to_string(j.files_before));
-    }
-    if (begun) // the secret and the password of a join stay no longer than it needs them
-        for (const auto &[path, text] : j.files)
-            add("file." + path, text);
-    if (begun || !j.joins())
-        for (const auto &[name, value] : j.candidates)
-            add("candidate." + name, value);
-    for (const auto &[name, value] : j.parameters)
-        add("parameter." + name, value);
-    if (!j.restore_command.empty() && begun)
-        add("restore_command", j.restore_command);
-    add("aside", j.aside);
-    add("rewinds", std::to_string(j.rewinds));
-    add("hidden", j.hidden ? "1" : "0");
-    add("rewinds_failed", std::to_string(j.rewinds_failed));
-    add("failures", std::to_string(j.failures));
-    add("began_at", std::to_string(j.began_at));
-    add("at", std::to_string(j.at));
-    add("text", j.text);
-    add("reported", j.reported ? "1" : "0");
+    for_each_field(journal, [&add]<class Value>(const std::string &field, const Value &value, bool is_written) {
+        if (!is_written)
+            return;
+        if constexpr (is_map<Value>)
+            for (const auto &[key, text] : value)
+                add(field + key, text);
+        else
+            add(field, value_text(value));
+    });
     return out + last_line + "\n";
 }
 
@@ -269,19 +242,6 @@ RejoinJournal parse(const std::string &text) {
     }
 }
 
-std::string read_text(int fd, const std::string &path) {
-    std::string text;
-    char piece[4096];
-    for (ssize_t n = 0; (n = ::read(fd, piece, sizeof piece)) != 0;) {
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            fail("read", path);
-        text.append(piece, static_cast<std::size_t>(n));
-    }
-    return text;
-}
-
 } // namespace
 
 const char *to_string(RejoinPhase p) { return names[static_cast<std::size_t>(p)]; }
@@ -308,17 +268,14 @@ std::uint32_t checksum_of_files(const RejoinJournal &journal) {
 
 RejoinJournal read_rejoin_journal(const std::string &state_directory) {
     const std::string path = state_directory + "/rejoin";
-    const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT)
+    const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (file.get() < 0 && errno == ENOENT)
         return {};
-    if (fd < 0)
+    if (file.get() < 0)
         fail("open", path);
+    const std::string text = os::read_limited(file.get(), path, SIZE_MAX - 1);
     try {
-        const std::string text = read_text(fd, path);
-        ::close(fd);
         return parse(text);
-    } catch (const std::system_error &) {
-        throw;
     } catch (const RejoinOfOtherVersion &error) {
         throw RejoinOfOtherVersion("journal \"" + path + "\" cannot be used: it has " + error.what());
     } catch (const std::runtime_error &error) {
@@ -328,21 +285,14 @@ RejoinJournal read_rejoin_journal(const std::string &state_directory) {
 
 void write_rejoin_journal(const std::string &state_directory, const RejoinJournal &journal) {
     const std::string path = state_directory + "/rejoin", temporary = path + ".new";
-    const std::string text = to_text(journal);
-    const int fd = ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
+    const Fd file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+    if (file.get() < 0)
         fail("create", temporary);
-    const bool written = ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0;
-    ::close(fd);
-    if (!written)
+    if (!write_at(file.get(), to_text(journal), 0) || ::fsync(file.get()) != 0)
         fail("write", temporary);
     if (::rename(temporary.c_str(), path.c_str()) != 0)
         fail("rename", temporary);
-    const int directory = ::open(state_directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const bool synced = directory >= 0 && ::fsync(directory) == 0;
-    if (directory >= 0)
-        ::close(directory);
-    if (!synced)
+    if (!sync_directory(state_directory))
         fail("fsync", state_directory);
 }
 
