@@ -98,12 +98,12 @@ void ServerControl::promote(const Promote &order) {
     changed_ = true;
 }
 
-void ServerControl::report_promotion(const PromotionControl::Result &result, std::deque<Event> &events) {
-    if (result.outcome == Promotion::Outcome::pending)
+void ServerControl::report_promotion(Promotion::Outcome outcome, std::deque<Event> &events) {
+    if (outcome == Promotion::Outcome::pending)
         return;
     changed_ = true;
-    if (result.outcome == Promotion::Outcome::failed) {
-        events.push_back(result.failure);
+    if (outcome == Promotion::Outcome::failed) {
+        events.push_back(promotion_.failure());
         return;
     }
     verification_done();
@@ -161,12 +161,6 @@ void ServerControl::note(const Note &note) {
 void ServerControl::trace(const std::string &line) {
     if (guc_trace)
         ereport(LOG, (errmsg("pg_ha trace: %s", line.c_str()), errhidestmt(true)));
-}
-
-bool ServerControl::take_changed() {
-    const bool changed = changed_;
-    changed_ = false;
-    return changed;
 }
 
 std::deque<Event> ServerControl::poll(Instant now) {

@@ -8,7 +8,7 @@
 #include "gate_control.hpp"
 #include "lease_control.hpp"
 #include "probes/prober.hpp"
-#include "promotion_control.hpp"
+#include "promotion.hpp"
 #include "sampling.hpp"
 #include "sync_control.hpp"
 #include "shared/shmem.hpp"
@@ -58,11 +58,11 @@ public:
     void now_fresh() { fresh_ = true; }                                    // see LocalState
     void set_missing_wal(const std::string &text) { missing_wal_ = text; } // what follows from it; empty: none is missing
     // True once after something that status readers should see at once.
-    bool take_changed();
+    bool take_changed() { return std::exchange(changed_, false); }
 
 private:
     LocalState look() const;
-    void report_promotion(const PromotionControl::Result &result, std::deque<Event> &events);
+    void report_promotion(Promotion::Outcome outcome, std::deque<Event> &events);
     static void poll_relay(std::deque<Event> &events);
     static void withdraw_relayed_wal();
 
@@ -70,7 +70,7 @@ private:
     GateControl gate_;
     LeaseControl lease_;
     SyncControl sync_;
-    PromotionControl promotion_;
+    Promotion promotion_;
     ReplayConflicts replay_;
     HistoryCache history_;
     Prober prober_;

@@ -15,6 +15,7 @@
 #include "process.hpp"
 #include "shared/backend.hpp"
 #include "shared/compat.hpp"
+#include "shared/guc.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
@@ -44,6 +45,8 @@ namespace {
 
 constexpr Duration give_up_after = std::chrono::seconds(60);   // without progress of replay or the disk, however busy recovery is
 constexpr Duration archive_timeout = std::chrono::seconds(10); // without progress of replay
+constexpr Duration promotion_poll = std::chrono::milliseconds(1);
+constexpr Duration command_poll = std::chrono::milliseconds(10);
 constexpr Duration signal_every = std::chrono::milliseconds(50);
 constexpr Duration patience_with_clients = std::chrono::seconds(1); // a session that sends heeds only its end
 // A cluster with so many elections between two promotions is broken; do not fill its pg_wal.
@@ -97,26 +100,56 @@ void unblock_processes() {
 
 } // namespace
 
-void Promotion::start(const Promote &order, Instant now) {
+Promotion::Outcome Promotion::start(const Promote &order, const PrimaryLoss &loss, Instant now) {
     order_ = order;
+    if (guc_promotion_command[0] == '\0')
+        return start_postgres(now);
+    command_.start(order.term, loss);
+    return Outcome::pending;
+}
+
+Promotion::Outcome Promotion::poll(Instant now) {
+    const PromotionCommand::Answer answer = command_.poll(now);
+    if (answer == PromotionCommand::Answer::no) {
+        failure_ = {command_.refusal(), true};
+        return Outcome::failed;
+    }
+    if (answer == PromotionCommand::Answer::yes)
+        return start_postgres(now);
+    return running_ ? poll_postgres(now) : Outcome::pending;
+}
+
+Instant Promotion::next_poll(Instant now) const {
+    if (running_)
+        return now + promotion_poll;
+    return command_.pending() ? now + command_poll : never;
+}
+
+Promotion::Outcome Promotion::start_postgres(Instant now) {
     running_ = true;
     triggered_ = archive_asked_ = false;
     progress_at_ = active_at_ = now;
-    failure_.clear();
     replay_ = {};
     barrier_since_ = now;
+    return poll_postgres(now);
 }
 
 void Promotion::call_off() {
+    command_.call_off();
     running_ = running_ && triggered_;
     // Otherwise the walreceiver would go on waiting for the archive although there is a primary.
     pg_atomic_write_u32(&shared->archive_answered, pg_atomic_read_u32(&shared->archive_asked));
 }
 
-Promotion::Outcome Promotion::fail(std::string why) {
+Promotion::Outcome Promotion::end(Outcome outcome) {
     running_ = false;
-    failure_ = std::move(why);
-    return Outcome::failed;
+    wake_latch(shared->manager_latch); // the manager worker requests a checkpoint
+    return outcome;
+}
+
+Promotion::Outcome Promotion::fail(std::string why) {
+    failure_ = {std::move(why)};
+    return end(Outcome::failed);
 }
 
 Promotion::Outcome Promotion::prepare(Instant now) {
@@ -176,11 +209,9 @@ std::string Promotion::trigger(Instant now) {
     return "";
 }
 
-Promotion::Outcome Promotion::poll(Instant now) {
-    if (!RecoveryInProgress()) {
-        running_ = false;
-        return Outcome::done;
-    }
+Promotion::Outcome Promotion::poll_postgres(Instant now) {
+    if (!RecoveryInProgress())
+        return end(Outcome::done);
     if (replay_.poll(now))
         progress_at_ = active_at_ = now;
     if (!replay_waits_at_barrier()) {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Promotion without SQL and without waiting: start it, then look now and then.
+// Promotion without SQL and without waiting: start it, then look now and then.  Its first step is
+// pg_ha.promotion_command, if that is set.
 #pragma once
 
 #include "core/event.hpp"
+#include "promotion_command.hpp"
 #include "replay_conflicts.hpp"
 
 namespace pg_ha {
@@ -12,19 +14,23 @@ inline constexpr char replay_fell_short_text[] = "replay ends before the positio
 
 class Promotion {
 public:
-    void start(const Promote &order, Instant now);
-    // Has no effect once PostgreSQL was asked to leave recovery.
-    void call_off();
-    bool running() const { return running_; }
-    bool triggered() const { return running_ && triggered_; }
-    // Done when PostgreSQL is writable: the caller then reads where it is.  Failed: with the reason.
+    // Done when PostgreSQL is writable: the caller then reads where it is.  Failed: see failure().
     enum class Outcome { pending,
                          done,
                          failed };
+    // `loss` is passed to the command.
+    Outcome start(const Promote &order, const PrimaryLoss &loss, Instant now);
     Outcome poll(Instant now);
-    const std::string &failure() const { return failure_; }
+    Instant next_poll(Instant now) const;
+    // Has no effect once PostgreSQL was asked to leave recovery.
+    void call_off();
+    bool triggered() const { return running_ && triggered_; }
+    const PromotionFailed &failure() const { return failure_; }
 
 private:
+    Outcome start_postgres(Instant now);
+    Outcome poll_postgres(Instant now);
+    Outcome end(Outcome outcome);
     Outcome fail(std::string why);
     Outcome prepare(Instant now);
     bool archive_is_exhausted(Instant now);
@@ -35,7 +41,8 @@ private:
     bool triggered_ = false; // PostgreSQL was asked to leave recovery
     bool archive_asked_ = false;
     Instant signal_again_{};
-    std::string failure_;
+    PromotionFailed failure_{};
+    PromotionCommand command_;
     ReplayConflicts replay_;
     Instant progress_at_{};
     Instant active_at_{};     // replay advanced, or recovery used the CPU or the disk

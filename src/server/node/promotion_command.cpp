@@ -112,7 +112,6 @@ PromotionCommand::Answer PromotionCommand::finish(const std::string &refusal, In
                          refusal.empty() ? (std::to_string(took.count()) + " ms").c_str() : refusal.c_str()),
                   said_.empty() ? 0 : errdetail("%s", said_.c_str())));
     refusal_ = refusal.empty() ? "" : "pg_ha.promotion_command: " + refusal + last_line(said_);
-    answered_ = term_;
     call_off();
     return refusal.empty() ? Answer::yes : Answer::no;
 }

@@ -23,7 +23,6 @@ public:
                         no };
     Answer poll(Instant now);
     bool pending() const { return term_ != Term::none; }
-    Term term() const { return answered_; }
     const std::string &refusal() const { return refusal_; }
 
 private:
@@ -31,7 +30,7 @@ private:
     void listen();
     Answer finish(const std::string &refusal, Instant now);
 
-    Term term_ = Term::none, answered_ = Term::none;
+    Term term_ = Term::none;
     PrimaryLoss why_lost_;
     Instant give_up_ = never, began_ = never;
     pid_t pid_ = 0;
