@@ -11,7 +11,7 @@
 
 namespace pg_ha {
 
-class NoPostgres final : public PostgresControl {
+class NoPostgres : public PostgresControl {
 public:
     using Log = std::function<void(const std::string &line)>;
 

@@ -4,6 +4,7 @@
 #include "checkers.hpp"
 #include "world.hpp"
 
+#include "core/quorum.hpp"
 #include "core/wal_safety.hpp"
 
 #include <algorithm>
@@ -12,13 +13,6 @@
 namespace pg_ha::sim {
 
 namespace {
-Time patience(const Options &o) {
-    return std::max(o.patience, 5 * o.heartbeat);
-}
-// The loss is noticed; the steps of both halves, each with a save that may fail and settings that spread.
-Time waits_at_most(const Options &o) {
-    return 3 * patience(o) + 4 * o.lease;
-}
 std::string text(Term term) {
     return std::to_string(raw(term));
 }
@@ -147,7 +141,7 @@ void Checkers::enters_sync_set(Host &host, const Stored &stored, const DurableSt
             return other.disk.state() && std::find(set.begin(), set.end(), other.disk.state()->self) != set.end();
         };
         if (&other != &host && in(now) && !in(before) && !other.postgres.streaming() &&
-            host.disk.facts_at_decision().at - other.postgres.last_streamed > patience(world_.options) + world_.options.lease)
+            host.disk.facts_at_decision().at - other.postgres.last_streamed > world_.options.standby_timeout() + world_.options.lease)
             world_.violation(Outcome::stuck, "L2: " + host.name + " lets " + other.name +
                                                  " into the sync set, which does not stream");
     }
@@ -247,8 +241,7 @@ void Checkers::outlives_no_promise(Host &host) {
 bool Checkers::elects_only_with(NodeId member, WalPoint commit) {
     for (int i = 0; i < world_.options.hosts; i++) {
         const Host &host = world_.host(i);
-        const std::vector<NodeId> &lost = host.disk.lost_identities();
-        if (std::find(lost.begin(), lost.end(), member) != lost.end())
+        if (contains(host.disk.lost_identities(), member))
             return true;
         if (host.disk.state() && host.disk.state()->self == member)
             return host.disk.usable() && host.impostor == NodeId::none && host.postgres.answers_for(commit);
@@ -340,8 +333,7 @@ void Checkers::forced(Host &host, const DurableState &state) {
 
 // Nobody takes an identity from a member but a fault, or an operator who removes it.
 void Checkers::forgets(Host &host, NodeId identity) {
-    const std::vector<NodeId> &lost = host.disk.lost_identities();
-    const bool by_fault = host.impostor != NodeId::none || std::find(lost.begin(), lost.end(), identity) != lost.end();
+    const bool by_fault = host.impostor != NodeId::none || contains(host.disk.lost_identities(), identity);
     const bool by_hand = host.postgres.wal.branch != no_branch && world_.wal.branch(host.postgres.wal.branch).by_hand;
     bool member = false, removed = false; // perhaps a moment before it was admitted again
     for (const auto &[version, record] : records_) {
@@ -356,11 +348,10 @@ void Checkers::forgets(Host &host, NodeId identity) {
 // votes of that number, or others have voted for somebody else since: each vote that is given up without need brings a
 // cluster nearer to where nobody is elected.
 void Checkers::gives_up(Host &host, NodeId identity) {
-    const std::vector<NodeId> &lost = host.disk.lost_identities();
     if (host.postgres.wal.branch == no_branch || !world_.wal.branch(host.postgres.wal.branch).by_hand ||
         stored_[identity].voted_for != identity)
         return;
-    if (host.postgres.in_recovery || host.impostor != NodeId::none || std::find(lost.begin(), lost.end(), identity) != lost.end())
+    if (host.postgres.in_recovery || host.impostor != NodeId::none || contains(host.disk.lost_identities(), identity))
         return;
     const Timeline opened = world_.wal.branch(host.postgres.wal.branch).timeline;
     const bool needed = std::any_of(stored_.begin(), stored_.end(), [&](const auto &entry) {
@@ -591,7 +582,6 @@ void Checkers::seen(WalPoint end) {
 // A voter that cannot save keeps the lease running.  But commits may do without a lost standby only by a record that a majority has stored.
 void Checkers::waits(Host &host, Time longest) {
     const Options &o = world_.options;
-    statistics.longest_wait = std::max(statistics.longest_wait, longest);
     Time &kept = record_kept_at_[static_cast<std::size_t>(host.index)];
     if (longest > 0 && (world_.copies->full_disks_keep_record(host) || world_.copies->lacks_needed_standby(host)))
         kept = world_.now();
@@ -604,7 +594,7 @@ void Checkers::waits(Host &host, Time longest) {
     const bool is_unfit = longest > 0 && host.driver() && !host.driver()->node().fitness().can_be_promoted();
     const Duration for_verdict = fault_detection_time + (is_unfit ? Settings{}.unfit_timeout : Duration{0});
     const Time for_probes = world_.now() - unreached < longest ? for_verdict.count() : 0;
-    if (o.synchronous && o.min_sync_standbys <= 0 && longest > waits_at_most(o) + for_disks + for_probes)
+    if (o.synchronous && o.min_sync_standbys <= 0 && longest > o.time_for_steps() + for_disks + for_probes)
         world_.violation(Outcome::stuck, "L2: a commit on " + host.name + " waits for " + std::to_string(longest / millisecond) +
                                              " ms although the lease runs");
 }

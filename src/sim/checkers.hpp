@@ -33,7 +33,6 @@ struct Statistics {
     std::uint64_t relayed = 0;     // times that a standby fetched another standby's WAL
     std::uint64_t predictions = 0; // of the failover time, checked
     std::uint64_t liveness_skipped = 0;
-    Time longest_wait = 0; // of a commit for the standbys, while the lease ran
     Time virtual_time = 0;
 };
 

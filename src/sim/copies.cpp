@@ -24,10 +24,6 @@ bool in_sync_set(Host &host, Host &primary) {
 }
 } // namespace
 
-Time Copies::patience() const {
-    return std::max(world_.options.patience, 5 * world_.options.heartbeat);
-}
-
 bool Copies::runs(Host &host) const {
     // A winner cannot know that this verdict is false, and does not make commits wait for the member.
     if (std::ranges::count(host.postgres.probed.findings, Defect::postmaster_hangs, &Finding::defect) > 0)
@@ -86,7 +82,7 @@ bool Copies::works_off_backlog(Host &host, Host &primary) {
     Mark &mark = marks_[static_cast<std::size_t>(host.index)];
     if (host.postgres.wal.lsn >= mark.lsn)
         mark = {primary.postgres.wal.lsn, world_.now()};
-    return world_.now() - mark.at >= patience() && host.postgres.streaming() && !in_sync_set(host, primary);
+    return world_.now() - mark.at >= world_.options.standby_timeout() && host.postgres.streaming() && !in_sync_set(host, primary);
 }
 
 // Commits were made to wait for it, and then it did not keep up.  That counts as a loss, though the record never named it.
@@ -137,7 +133,7 @@ void Copies::wal_put_back(Host &host) {
 void Copies::delayed(int from, int to, Time in) {
     const Options &o = world_.options;
     const bool looks_silent = in + o.heartbeat >= std::max(3 * o.heartbeat, o.lease / 2); // a winner of that moment does not count on it
-    if (looks_silent || in + heartbeats_to_tell * o.heartbeat >= patience())
+    if (looks_silent || in + heartbeats_to_tell * o.heartbeat >= world_.options.standby_timeout())
         apart_[from][to] = apart_[to][from] = std::max(apart_[from][to], world_.now() + in);
 }
 
@@ -145,17 +141,12 @@ void Copies::delayed(int from, int to, Time in) {
 // further for that long.
 void Copies::gets_further(Host &host, Time in, Time waited) {
     Time &until = stalled_until_[static_cast<std::size_t>(host.index)];
-    if (waited + in + heartbeats_to_tell * world_.options.heartbeat >= patience())
+    if (waited + in + heartbeats_to_tell * world_.options.heartbeat >= world_.options.standby_timeout())
         until = std::max(until, world_.now() + in);
 }
 
-// Noticed, connected, caught up, and then the steps of the record, one after another if several come back.
-Time Copies::time_for_steps() const {
-    return 3 * patience() + 4 * world_.options.lease;
-}
-
 Time Copies::time_to_catch_up(const Host &host) const {
-    Time wait = time_for_steps(), more = patience();
+    Time wait = world_.options.time_for_steps(), more = world_.options.standby_timeout();
     for (int i = 1; i < std::min(outages_[static_cast<std::size_t>(host.index)], outages_counted); i++)
         wait += more *= 4;
     return wait;
@@ -163,7 +154,7 @@ Time Copies::time_to_catch_up(const Host &host) const {
 
 // w follows the number of voters by steps, too: the fewest that there were lately.
 int Copies::settled(int voters) {
-    if (world_.now() - voters_changed_ >= time_for_steps())
+    if (world_.now() - voters_changed_ >= world_.options.time_for_steps())
         fewest_voters_ = voters_;
     if (voters != voters_)
         voters_changed_ = world_.now();
@@ -203,8 +194,8 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         const bool fenced = record->configuration.fences.contains(host.name);
         const bool follows = host.postgres.in_recovery && runs(host) && !fenced && world_.now() - since >= time_to_catch_up(host);
         able += &host == &primary || follows;
-        undisturbed &= &host == &primary || world_.now() - since >= time_for_steps();
-        other_zone_hung |= elsewhere(host, primary) && world_.now() - hung_[i][primary.index] < time_for_steps();
+        undisturbed &= &host == &primary || world_.now() - since >= world_.options.time_for_steps();
+        other_zone_hung |= elsewhere(host, primary) && world_.now() - hung_[i][primary.index] < world_.options.time_for_steps();
         if (follows && follows_well(host, primary) && elsewhere(host, primary)) // it may have ended since the last look
             able_elsewhere = &host;
     }
@@ -228,7 +219,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
     // Where operators make read replicas and voters of each other, the primary may not have heard of the last change.
     if (world_.min_sync_standbys == by_members && world_.options.wishes_every == 0 && settled(voters) >= 3 && copies + replaced_copies < 2)
         world_.unsafe("S17: " + primary.name + " answers a commit that it alone has, although " + std::to_string(voters) + " servers vote");
-    if (able_elsewhere && !reached_elsewhere && undisturbed && world_.now() - voters_changed_ >= time_for_steps())
+    if (able_elsewhere && !reached_elsewhere && undisturbed && world_.now() - voters_changed_ >= world_.options.time_for_steps())
         world_.unsafe("S15: " + primary.name + " answers a commit that no other zone has, although " + able_elsewhere->name + " could have it");
 }
 

@@ -38,8 +38,6 @@ private:
     bool works_off_backlog(Host &host, Host &primary);
     bool failed_to_enter(Host &host, Host *primary);
     bool voted(const Host &host, const Configuration &record) const;
-    Time patience() const;
-    Time time_for_steps() const;
     Time time_to_catch_up(const Host &host) const;
     int settled(int voters);
     bool elsewhere(const Host &host, const Host &primary) const;

@@ -237,18 +237,11 @@ void ElectionTrace::promotion_asked(Host &host) {
     win(host);
 }
 
-void ElectionTrace::opens(Host &host) {
+void ElectionTrace::plain_step(const char *name, Host &host) {
     if (!writer_)
         return;
     catch_up();
-    step("open", host);
-}
-
-void ElectionTrace::promotion_failed(Host &host) {
-    if (!writer_)
-        return;
-    catch_up();
-    step("promotion_fails", host);
+    step(name, host);
 }
 
 void ElectionTrace::started(Host &host) {
@@ -260,13 +253,6 @@ void ElectionTrace::started(Host &host) {
     s.gate = Term::none;
     s.released.clear();
     step("crash", host);
-}
-
-void ElectionTrace::read_wal(Host &host) {
-    if (!writer_)
-        return;
-    catch_up();
-    step("read_wal", host);
 }
 
 void ElectionTrace::wal_changes(Host &host) {

@@ -37,13 +37,13 @@ public:
     void sent(Host &host, const Message &message) override;
     void gate_changed(Host &host) override; // has been opened or shut
     void promotion_asked(Host &host) override;
-    void opens(Host &host) override; // PostgreSQL is about to leave recovery
-    void promotion_failed(Host &host) override;
+    void opens(Host &host) override { plain_step("open", host); } // PostgreSQL is about to leave recovery
+    void promotion_failed(Host &host) override { plain_step("promotion_fails", host); }
     void released(Host &host, std::uint64_t lsn, const StandbyRule &rule) override;
     void passed_last_check(Host &host, std::uint64_t lsn, const std::vector<StandbyRule> &rules) override;
     void became(Host &host, Role role) override;
     void started(Host &host) override; // PostgreSQL, as a standby
-    void read_wal(Host &host) override;
+    void read_wal(Host &host) override { plain_step("read_wal", host); }
     void wal_changes(Host &host) override; // before a clone: what it had still counts
     void cloned(Host &host, Host &source) override;
     void identity_lost() override { writer_ = nullptr; } // the model ends here
@@ -70,6 +70,7 @@ private:
     unsigned set_of(const std::vector<NodeId> &ids) const;
     unsigned number(Term term) const;
     void catch_up();
+    void plain_step(const char *name, Host &host);
     void give_vote(Host &host, Term term, int candidate);
     void win(Host &host);
     void step(const char *name, Host &host, const std::string &arguments = "");

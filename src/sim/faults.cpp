@@ -89,10 +89,8 @@ void Faults::strike(Fault fault) {
         world_.trace(host, "no save succeeds for " + std::to_string((host.disk.full_until - world_.now()) / millisecond) + " ms");
         return;
     }
-    if (fault == Fault::power_off && host.powered && !host.down()) {
-        host.power_off();
-        return restart_later(host);
-    }
+    if (fault == Fault::power_off && host.powered && !host.down())
+        return power_off(host);
     if (host.powered && !host.frozen && !host.restarting && host.postgres.rewinding() && fault <= Fault::immediate_stop) {
         host.kill_all();
         return restart_later(host);

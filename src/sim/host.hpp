@@ -6,6 +6,7 @@
 #pragma once
 
 #include "driver/driver.hpp"
+#include "driver/no_postgres.hpp"
 #include "disk.hpp"
 #include "options.hpp"
 #include "postgres_fake.hpp"
@@ -18,28 +19,6 @@ namespace pg_ha::sim {
 class World;
 
 const MemberReport *report_in(const Message &message); // of its sender; null: there is none
-
-// What a witness has where others have PostgreSQL.  Its process is played by the server's fake, which
-// holds no WAL and opens no stream.
-class NoServer final : public PostgresControl {
-public:
-    explicit NoServer(Postgres &process) : process_(process) {}
-    LocalState close_gate() override { return {}; }
-    Sampled sample() override { return {}; }
-    void open_gate(const OpenGate &) override {}
-    void set_lease(Instant) override {}
-    void settled() override {}
-    void promote(const Promote &) override {}
-    void store_evidence(const CommitEvidence &) override {}
-    void demote(const std::string &) override {}
-    void rejoin(const Rejoin &) override {}
-    void apply_sync(const ApplySync &) override {}
-    void note(const Note &note) override { process_.note(note); }
-    void trace(const std::string &line) override { process_.trace(line); }
-
-private:
-    Postgres &process_;
-};
 
 // How a process that is in the middle of a step will end, once the step is over.
 enum class Doom : std::uint8_t { none,
@@ -138,6 +117,15 @@ private:
     struct Told {
         NodeId by = NodeId::none;
         Heard heard;
+    };
+
+    // What a witness has where others have PostgreSQL.  Its process is played by the server's fake, which
+    // holds no WAL and opens no stream.
+    struct NoServer final : NoPostgres {
+        explicit NoServer(Postgres &fake) : NoPostgres({}, {}), process(fake) {}
+        void note(const Note &note) override { process.note(note); }
+        void trace(const std::string &line) override { process.trace(line); }
+        Postgres &process;
     };
 
     NoServer no_server_;

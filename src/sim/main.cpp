@@ -127,9 +127,7 @@ void explain(const Options &options, const Verdict &verdict) {
 }
 
 int replay(const Arguments &arguments) {
-    Options options = draw_options(arguments.many.first);
-    options.sabotage = arguments.many.sabotage;
-    options.bug = arguments.many.bug;
+    const Options options = arguments.many.options_of(0);
     std::printf("seed %llu\n%s", static_cast<unsigned long long>(options.seed), describe(options).c_str());
     Printer sink;
     sink.everything = arguments.verbose;
@@ -174,9 +172,7 @@ int write_events(const Arguments &arguments) {
     pg_ha::set_invariant_handler([](const char *) {});
     const std::uint64_t count = arguments.replay ? 1 : arguments.many.count;
     for (std::uint64_t i = 0; i < count; i++) {
-        Options options = options_of_model(draw_options(arguments.many.first + i));
-        options.sabotage = arguments.many.sabotage;
-        options.bug = arguments.many.bug;
+        const Options options = options_of_model(arguments.many.options_of(i));
         std::ofstream file(arguments.events + "/" + std::to_string(options.seed));
         run_seed(options, nullptr, [&](const std::string &line) { file << line << '\n'; });
         if (!file.flush())

@@ -177,15 +177,13 @@ void Network::reset_link(int dialler, int acceptor) {
 }
 
 void Network::worker_died(int host) {
-    for (int other = 0; other < world_.options.hosts; other++) {
-        if (Link &l = link(other, host); l.up)
+    for (int other = 0; other < world_.options.hosts; other++)
+        if (link(other, host).up)
             world_.at(world_.now() + latency(host, other), [&net = *this, other, host] {
                 if (net.open(Plane::peers, host, other) && net.world_.host(host).powered)
                     net.reset_link(other, host);
             });
-        Link &own = link(host, other);
-        own.up = own.wanted = own.reset = false;
-    }
+    powered_off(host);
 }
 
 void Network::powered_off(int host) {

@@ -11,19 +11,25 @@ Operators::Operators(World &world)
       reloads_(world.options.seed ^ 0x8EBC6AF09C88C6E3ull), wishes_(world.options.seed ^ 0x452821E638D01377ull),
       settings_(world.options.seed ^ 0xA4093822299F31D0ull), fences_(world.options.seed ^ 0x94D049BB133111EBull) {}
 
+// While there are faults. A mean interval of 0 means never.
+void Operators::repeat(Random &random, Time every, void (Operators::*act)()) {
+    if (every == 0)
+        return;
+    world_.after(random.exponential(every), [this, &random, every, act] {
+        if (!world_.faults_on)
+            return;
+        repeat(random, every, act);
+        (this->*act)();
+    });
+}
+
 void Operators::begin() {
-    if (world_.options.force_every > 0)
-        world_.after(forces_.exponential(world_.options.force_every), [this] { force(); });
-    if (world_.options.reloads_every > 0)
-        world_.after(reloads_.exponential(world_.options.reloads_every), [this] { reload(); });
-    if (world_.options.wishes_every > 0)
-        world_.after(wishes_.exponential(world_.options.wishes_every), [this] { wish(); });
-    if (world_.options.settings_every > 0)
-        world_.after(settings_.exponential(world_.options.settings_every), [this] { set(); });
-    if (world_.options.fences_every > 0)
-        world_.after(fences_.exponential(world_.options.fences_every), [this] { fence(); });
-    if (world_.options.commands_every > 0)
-        world_.after(commands_.exponential(world_.options.commands_every), [this] { command(); });
+    repeat(forces_, world_.options.force_every, &Operators::force);
+    repeat(reloads_, world_.options.reloads_every, &Operators::reload);
+    repeat(wishes_, world_.options.wishes_every, &Operators::wish);
+    repeat(settings_, world_.options.settings_every, &Operators::set);
+    repeat(fences_, world_.options.fences_every, &Operators::fence);
+    repeat(commands_, world_.options.commands_every, &Operators::command);
     for (int i = 0; i < world_.options.hosts; i++)
         world_.after(world_.random.between(world_.options.lease, 2 * world_.options.lease), [this, i] { look(i); });
 }
@@ -46,9 +52,6 @@ void Operators::give(Host &host, const Command &command) {
 }
 
 void Operators::command() {
-    if (!world_.faults_on)
-        return;
-    world_.after(commands_.exponential(world_.options.commands_every), [this] { command(); });
     Host *primary = world_.acting_primary();
     const double what = commands_.unit();
     Host &other = world_.host(static_cast<int>(commands_.below(world_.options.hosts)));
@@ -66,9 +69,6 @@ void Operators::command() {
 
 // Accepts what is lost by it.
 void Operators::force() {
-    if (!world_.faults_on)
-        return;
-    world_.after(forces_.exponential(world_.options.force_every), [this] { force(); });
     force(world_.host(static_cast<int>(forces_.below(world_.options.hosts))));
 }
 
@@ -87,9 +87,6 @@ void Operators::force(Host &host) {
 
 // For a while, or until the server starts again.
 void Operators::reload() {
-    if (!world_.faults_on)
-        return;
-    world_.after(reloads_.exponential(world_.options.reloads_every), [this] { reload(); });
     Host &host = world_.host(static_cast<int>(reloads_.below(world_.options.hosts)));
     if (!usable(host) || host.witness())
         return;
@@ -100,9 +97,6 @@ void Operators::reload() {
 }
 
 void Operators::wish() {
-    if (!world_.faults_on)
-        return;
-    world_.after(wishes_.exponential(world_.options.wishes_every), [this] { wish(); });
     Host &host = world_.host(static_cast<int>(wishes_.below(world_.options.hosts)));
     if (!usable(host) || host.witness())
         return;
@@ -115,9 +109,6 @@ void Operators::wish() {
 
 // Never a longer lease than the one that the checkers know as the longest, but one that was made shorter may grow again.
 void Operators::set() {
-    if (!world_.faults_on)
-        return;
-    world_.after(settings_.exponential(world_.options.settings_every), [this] { set(); });
     Host *primary = world_.acting_primary();
     SettingsWanted wanted;
     if (settings_.chance(0.8))
@@ -131,9 +122,6 @@ void Operators::set() {
 }
 
 void Operators::fence() {
-    if (!world_.faults_on)
-        return;
-    world_.after(fences_.exponential(world_.options.fences_every), [this] { fence(); });
     Host *primary = world_.acting_primary();
     const std::string &name = world_.host(static_cast<int>(fences_.below(world_.options.hosts))).name;
     if (!primary || !usable(*primary))

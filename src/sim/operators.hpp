@@ -25,6 +25,7 @@ public:
     void join(Host &host) override; // pg_basebackup from the acting primary, then the first start
 
 private:
+    void repeat(Random &random, Time every, void (Operators::*act)());
     void look(int index);
     void command();
     void force();

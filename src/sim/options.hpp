@@ -10,6 +10,7 @@
 
 #include "core/planted.hpp"
 
+#include <algorithm>
 #include <array>
 #include <string>
 
@@ -150,6 +151,10 @@ struct Options {
     Time calm_save = 0;                          // ... and how long a save takes meanwhile
     std::array<Time, fault_count> fault_every{}; // mean time between; 0: never
     double hits_primary = 0.5;
+
+    Time standby_timeout() const { return std::max(patience, 5 * heartbeat); }
+    // A standby's loss or return is noticed; then the steps of the record, each with a save that may fail and settings that spread.
+    Time time_for_steps() const { return 3 * standby_timeout() + 4 * lease; }
 };
 
 // Of each hundred seeds from here on, the last 30 have Options::keeps_role. No earlier regression seed is among them.

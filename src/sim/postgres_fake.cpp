@@ -67,7 +67,7 @@ void Postgres::resume() {
 void Postgres::end_streams() {
     if (!server_alive_)
         return;
-    finish_promotion(Term::none); // an unfinished one never happens
+    promoting_ = false; // an unfinished one never happens
     for (int standby = 0; standby < world().options.hosts; standby++) {
         Sender &sender = senders_[static_cast<std::size_t>(standby)];
         if (!sender.connected || !host_.powered)
@@ -232,12 +232,18 @@ void Postgres::begin_promotion(const Promote &order) {
     world().on(host_, Lane::server, takes, [this, term] { finish_promotion(term); });
 }
 
+void Postgres::begin_timeline(Timeline timeline, bool by_hand) {
+    wal = {world().wal.create(timeline, wal, host_.index), wal.lsn + 56}; // end-of-recovery record
+    world().wal.branch(wal.branch).by_hand = by_hand;
+    world().wal.add_record(wal);
+    inserted_ = visible_ = wal.lsn;
+    in_recovery = false;
+    wrote_last = true;
+}
+
 void Postgres::finish_promotion(Term term) {
-    if (!promoting_ || term == Term::none) {
-        promoting_ = false;
+    if (!std::exchange(promoting_, false))
         return;
-    }
-    promoting_ = false;
     if (world().faults_on && world().random.chance(world().options.promote_fails)) {
         world().election->promotion_failed(host_);
         const bool refused = world().random.chance(0.5);
@@ -256,16 +262,10 @@ void Postgres::finish_promotion(Term term) {
     finish_senders(); // cascading standbys reach the end of the old timeline
     const bool other =
         world().faults_on && world().options.other_number > 0 && world().random.chance(world().options.other_number);
-    const BranchId branch = world().wal.create(timeline_of(other ? next(term) : term), wal, host_.index, world().now());
-    world().wal.branch(branch).by_hand = other; // so far nobody has elected it
-    wal = {branch, wal.lsn + 56};               // end-of-recovery record
-    world().wal.add_record(wal);
+    begin_timeline(timeline_of(other ? next(term) : term), other); // no election has chosen another number
     blocked_at_ = {};
     if (term == host_.forced_in)
-        files.forced_branch = branch;
-    inserted_ = visible_ = wal.lsn;
-    in_recovery = false;
-    wrote_last = true;
+        files.forced_branch = wal.branch;
     if (!other)
         world().checkers.promoted(host_);
     begin_sessions();
@@ -292,14 +292,7 @@ bool Postgres::promote_by_hand() {
     drop_receiver();
     read_local_wal();
     finish_senders();
-    const Timeline next = static_cast<Timeline>(raw(world().wal.branch(wal.branch).timeline) + 1);
-    const BranchId branch = world().wal.create(next, wal, host_.index, world().now());
-    world().wal.branch(branch).by_hand = true;
-    wal = {branch, wal.lsn + 56};
-    world().wal.add_record(wal);
-    inserted_ = visible_ = wal.lsn;
-    in_recovery = false;
-    wrote_last = true;
+    begin_timeline(static_cast<Timeline>(raw(world().wal.branch(wal.branch).timeline) + 1), true);
     begin_sessions();
     host_.sample();
     return true;

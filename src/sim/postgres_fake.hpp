@@ -215,12 +215,12 @@ private:
     // stream.cpp
     void connect_later(Time delay);
     void try_connect(std::uint32_t number);
-    void connect_failed(bool refused);
     bool looks_alike(WalPoint theirs) const;
     bool forced_on_hand_made(WalPoint theirs) const;
     bool passes_for_primary() const;
     void accept(int standby);
     void claim_falsely();
+    void end_stream_later(Time delay);
     void pump(int standby);
     void pump_all();
     void arrived(Chunk chunk);
@@ -237,6 +237,7 @@ private:
     void disconnected(int standby, std::uint32_t connection);
     // postgres_fake.cpp
     void begin_promotion(const Promote &order);
+    void begin_timeline(Timeline timeline, bool by_hand);
     void finish_promotion(Term term);
     void stands_for(Term term);
     void finish_stop();

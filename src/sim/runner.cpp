@@ -48,9 +48,7 @@ void work(Shared &shared) {
         const std::uint64_t number = shared.next++;
         if (number >= plan.count)
             return;
-        Options options = draw_options(plan.first + number);
-        options.sabotage = plan.sabotage;
-        options.bug = plan.bug;
+        const Options options = plan.options_of(number);
         Verdict verdict = run_seed(options);
         const std::lock_guard lock(shared.mutex);
         shared.result.seeds++;
@@ -94,6 +92,13 @@ Verdict run_seed(const Options &options, TraceSink *sink, ElectionTrace::Writer 
     plant(options.bug);
     World world(options, sink, std::move(events));
     return world.run();
+}
+
+Options ManySeeds::options_of(std::uint64_t number) const {
+    Options options = draw_options(first + number);
+    options.sabotage = sabotage;
+    options.bug = bug;
+    return options;
 }
 
 ManyVerdicts run_many(const ManySeeds &plan) {

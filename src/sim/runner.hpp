@@ -24,6 +24,8 @@ struct ManySeeds {
     Bug bug = Bug::none;
     bool keep_going = false; // do not stop at the first violation
     bool progress = false;   // on stderr, every few seconds
+
+    Options options_of(std::uint64_t number) const; // 0 is the first seed
 };
 
 struct ManyVerdicts {

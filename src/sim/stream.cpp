@@ -143,8 +143,11 @@ void Postgres::accept(int standby) {
 // It cannot follow, and ends; until then its claim has counted.
 void Postgres::claim_falsely() {
     world().checkers.false_claim(host_);
-    const std::uint32_t number = receiver_.number;
-    world().on(host_, Lane::server, world().random.between(millisecond, 50 * millisecond), [this, number] {
+    end_stream_later(world().random.between(millisecond, 50 * millisecond));
+}
+
+void Postgres::end_stream_later(Time delay) {
+    world().on(host_, Lane::server, delay, [this, number = receiver_.number] {
         if (number == receiver_.number && receiver_.connected)
             stream_ended(false);
     });
@@ -182,13 +185,8 @@ bool Postgres::receives_from(int up, std::uint32_t connection) const {
 
 // The kernel of the upstream closed the connection (its process is gone).
 void Postgres::upstream_closed(int up, std::uint32_t connection) {
-    const std::uint32_t number = receiver_.number;
-    if (!receives_from(up, connection))
-        return;
-    world().on(host_, Lane::server, 0, [this, number] {
-        if (number == receiver_.number && receiver_.connected)
-            stream_ended(false);
-    });
+    if (receives_from(up, connection))
+        end_stream_later(0);
 }
 
 // Something on this stream waits for its next try, since then; 0: nothing does.

@@ -150,8 +150,7 @@ void World::check_hanging_disks(Random &chance) {
         if (course == reports_hang)
             standby.probed.findings = {{Defect::disk_hangs, "cannot flush WAL"}};
     });
-    const Time catch_up_period = 3 * std::max(options.patience, 5 * options.heartbeat) + 4 * options.lease;
-    if (!writes_resume(nullptr, catch_up_period + stutter))
+    if (!writes_resume(nullptr, options.time_for_steps() + stutter))
         violation(Outcome::stuck, "L12: commits wait for a hanging disk, because it was slow before");
 }
 

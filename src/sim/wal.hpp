@@ -21,10 +21,9 @@ struct WalPoint {
 
 struct Branch {
     Timeline timeline = Timeline::none;
-    WalPoint fork;                  // end of the parent's part; no parent: fork.branch == no_branch
-    int writer = -1;                // host that was promoted
-    std::uint64_t acknowledged = 0; // end of the newest commit a client got success for
-    std::int64_t promoted_at = 0;
+    WalPoint fork;                            // end of the parent's part; no parent: fork.branch == no_branch
+    int writer = -1;                          // host that was promoted
+    std::uint64_t acknowledged = 0;           // end of the newest commit a client got success for
     bool by_hand = false;                     // nobody has elected its writer
     std::uint64_t seen = 0;                   // the newest that a session has read here
     std::vector<std::uint64_t> record_ends{}; // ascending
@@ -32,8 +31,8 @@ struct Branch {
 
 class WalTree {
 public:
-    BranchId create(Timeline timeline, WalPoint fork, int writer, std::int64_t now) {
-        branches_.push_back({timeline, fork, writer, 0, now, 0});
+    BranchId create(Timeline timeline, WalPoint fork, int writer) {
+        branches_.push_back({timeline, fork, writer});
         return static_cast<BranchId>(branches_.size() - 1);
     }
     Branch &branch(BranchId id) { return branches_[static_cast<std::size_t>(id)]; }

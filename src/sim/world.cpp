@@ -105,7 +105,7 @@ void World::housekeeping(int index) {
 BranchId World::first_branch() {
     BranchId newest = no_branch;
     for (std::uint32_t number = 1; number <= options.first_timeline; number++)
-        newest = wal.create(static_cast<Timeline>(number), newest == no_branch ? WalPoint{} : WalPoint{newest, first_lsn / 2 + number}, -1, 0);
+        newest = wal.create(static_cast<Timeline>(number), newest == no_branch ? WalPoint{} : WalPoint{newest, first_lsn / 2 + number}, -1);
     wal.branch(newest).writer = 0;
     wal.add_record({newest, first_lsn});
     return newest;

@@ -39,7 +39,7 @@ Duration Random::between(Duration low, Duration high) {
 // ---- one host -----------------------------------------------------------------------------------------
 
 Host::Host(Cluster &cluster, std::size_t index, const Settings &settings, const DurableState &state, const LocalState &local)
-    : cluster_(cluster), index_(index), settings_(settings), disk_(state), local_(local) {}
+    : NoPostgres({}, {}), cluster_(cluster), index_(index), settings_(settings), disk_(state), local_(local) {}
 
 void Host::start(std::uint64_t seed) {
     begin_run(disk_, *this);

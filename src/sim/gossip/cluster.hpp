@@ -10,6 +10,7 @@
 #pragma once
 
 #include "driver/driver.hpp"
+#include "driver/no_postgres.hpp"
 
 #include <functional>
 #include <memory>
@@ -39,7 +40,7 @@ struct Traffic {
     std::size_t largest_heartbeat = 0; // without a configuration
 };
 
-class Host final : Clock, StateStore, Transport, PostgresControl {
+class Host final : Clock, StateStore, Transport, NoPostgres {
 public:
     Host(Cluster &cluster, std::size_t index, const Settings &settings, const DurableState &state, const LocalState &local);
 
@@ -66,13 +67,7 @@ private:
     void set_peers(const std::vector<Member> &) override {}
     LocalState close_gate() override { return local_; }
     Sampled sample() override;
-    void open_gate(const OpenGate &) override {}
     void set_lease(Instant until) override { lease_until_ = until; }
-    void settled() override {}
-    void promote(const Promote &) override {}
-    void store_evidence(const CommitEvidence &) override {}
-    void rejoin(const Rejoin &) override {}
-    void demote(const std::string &) override {}
     void apply_sync(const ApplySync &sync) override;
     void note(const Note &) override {}
     void trace(const std::string &) override {}

@@ -311,9 +311,9 @@ using pg_ha::Timeline;
 
 TEST(WalTree, KnowsWhatAHistoryContains) {
     WalTree wal;
-    const BranchId root = wal.create(Timeline{1}, {}, 0, 0);
-    const BranchId left = wal.create(Timeline{2}, {root, 1000}, 1, 0);
-    const BranchId right = wal.create(Timeline{3}, {root, 800}, 2, 0);
+    const BranchId root = wal.create(Timeline{1}, {}, 0);
+    const BranchId left = wal.create(Timeline{2}, {root, 1000}, 1);
+    const BranchId right = wal.create(Timeline{3}, {root, 800}, 2);
     EXPECT_TRUE(wal.contains({left, 1200}, {root, 1000}));
     EXPECT_FALSE(wal.contains({left, 1200}, {root, 1001}));
     EXPECT_FALSE(wal.contains({right, 1200}, {root, 900}));

@@ -58,23 +58,15 @@ std::string SmallWorld::describe() const {
     return text;
 }
 
-std::array<std::uint8_t, nodes_max> directed_graph(unsigned nodes, std::uint32_t number) {
+std::array<std::uint8_t, nodes_max> numbered_graph(unsigned nodes, bool directed, std::uint32_t number) {
     std::array<std::uint8_t, nodes_max> to{};
     for (unsigned a = 0; a < nodes; ++a)
-        for (unsigned b = 0; b < nodes; ++b)
-            if (a != b) {
-                to[a] = static_cast<std::uint8_t>(to[a] | (number & 1) << b);
-                number >>= 1;
-            }
-    return to;
-}
-
-std::array<std::uint8_t, nodes_max> undirected_graph(unsigned nodes, std::uint32_t number) {
-    std::array<std::uint8_t, nodes_max> to{};
-    for (unsigned a = 0; a < nodes; ++a)
-        for (unsigned b = a + 1; b < nodes; ++b) {
+        for (unsigned b = directed ? 0 : a; b < nodes; ++b) {
+            if (a == b)
+                continue;
             to[a] = static_cast<std::uint8_t>(to[a] | (number & 1) << b);
-            to[b] = static_cast<std::uint8_t>(to[b] | (number & 1) << a);
+            if (!directed)
+                to[b] = static_cast<std::uint8_t>(to[b] | (number & 1) << a);
             number >>= 1;
         }
     return to;

@@ -49,8 +49,7 @@ struct SmallWorld {
 };
 
 // The graph with this number.  Directed: 2^(n(n-1)) of them; undirected: 2^(n(n-1)/2).
-std::array<std::uint8_t, nodes_max> directed_graph(unsigned nodes, std::uint32_t number);
-std::array<std::uint8_t, nodes_max> undirected_graph(unsigned nodes, std::uint32_t number);
+std::array<std::uint8_t, nodes_max> numbered_graph(unsigned nodes, bool directed, std::uint32_t number);
 
 const char *to_string(Fate fate);
 const char *to_string(Pattern pattern);

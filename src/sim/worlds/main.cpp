@@ -48,8 +48,7 @@ std::vector<SmallWorld> all_worlds() {
                 for (const Fate fate : {Fate::alive, Fate::silent, Fate::crashed})
                     for (const Pattern pattern : {Pattern::equal, Pattern::all_behind, Pattern::ascending, Pattern::descending})
                         for (const bool synchronous : {true, false}) {
-                            SmallWorld world{nodes, directed ? directed_graph(nodes, graph) : undirected_graph(nodes, graph),
-                                             primary, fate, pattern, synchronous};
+                            SmallWorld world{nodes, numbered_graph(nodes, directed, graph), primary, fate, pattern, synchronous};
                             if (!synchronous && (pattern != Pattern::equal || fate == Fate::crashed))
                                 continue; // only the write rule and the worth of evidence differ
                             if (!repeats_another(world))
