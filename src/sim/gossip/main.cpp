@@ -3,8 +3,6 @@
 // Prints the table of `make gossip-scale`.
 #include "experiment.hpp"
 
-#include "core/planted.hpp"
-
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -18,10 +16,7 @@ using namespace pg_ha::gossip_scale;
 constexpr Conditions all_conditions[] = {{"quiet", 0, 0}, {"10 % lost", 0.1, 0}, {"30 % lost", 0.3, 0}, {"5 % slow", 0, 0.05}};
 constexpr std::size_t sizes[] = {3, 10, 17, 30, 100, 300, 1000};
 
-const char usage[] =
-    "gossip_scale [--members N] [--conditions quiet|\"10 % lost\"|\"30 % lost\"|\"5 % slow\"] [--seed X]\n"
-    "             [--hours H]    node-hours to watch at rest, per line\n"
-    "             [--plant no_indirect_probes|suspicion_not_refuted]   (gossip_scale_planted only)\n";
+const char usage[] = "gossip_scale [--members N] [--conditions quiet|\"10 % lost\"|\"30 % lost\"|\"5 % slow\"]\n";
 
 void print_head() {
     std::printf("members  conditions    messages/s   bytes/s       false suspicions   false      suspected (s)          unreachable (s)        "
@@ -49,36 +44,18 @@ void print(const Plan &plan, const Figures &f, double took) {
     std::fflush(stdout);
 }
 
-bool plant([[maybe_unused]] const char *name) {
-#ifdef PG_HA_PLANTED
-    if (!std::strcmp(name, "no_indirect_probes"))
-        planted_bugs = bit_of(Bug::no_indirect_probes);
-    else if (!std::strcmp(name, "suspicion_not_refuted"))
-        planted_bugs = bit_of(Bug::suspicion_not_refuted);
-    return planted_bugs != 0;
-#else
-    return false;
-#endif
-}
-
 } // namespace
 
 int main(int argc, char **argv) {
     std::size_t members = 0;
     const char *conditions = nullptr;
-    std::uint64_t seed = 1;
-    double hours = 5;
     for (int i = 1; i < argc; i += 2) {
         const char *value = i + 1 < argc ? argv[i + 1] : nullptr;
         if (value && !std::strcmp(argv[i], "--members"))
             members = std::strtoul(value, nullptr, 10);
         else if (value && !std::strcmp(argv[i], "--conditions"))
             conditions = value;
-        else if (value && !std::strcmp(argv[i], "--seed"))
-            seed = std::strtoull(value, nullptr, 10);
-        else if (value && !std::strcmp(argv[i], "--hours"))
-            hours = std::strtod(value, nullptr);
-        else if (!value || std::strcmp(argv[i], "--plant") || !plant(value))
+        else
             return std::fputs(usage, stderr), 1;
     }
     print_head();
@@ -89,9 +66,9 @@ int main(int argc, char **argv) {
         for (const Conditions &each : all_conditions) {
             if (conditions && std::strcmp(conditions, each.name))
                 continue;
-            const Plan plan{size, each, hours, 10, 10};
+            const Plan plan{size, each};
             const auto began = std::chrono::steady_clock::now();
-            const Figures figures = measure(plan, seed);
+            const Figures figures = measure(plan, 1);
             print(plan, figures, std::chrono::duration<double>(std::chrono::steady_clock::now() - began).count());
         }
 }
