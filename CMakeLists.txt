@@ -276,13 +276,11 @@ else()
   set_target_properties(webhook PROPERTIES EXCLUDE_FROM_ALL ON)
 endif()
 
-# Gossip of up to 1,000 members, real core and driver over a fake network; and the same with planted defects.
+# Gossip of up to 1,000 members, real core and driver over a fake network. Its tests also plant defects.
 file(GLOB gossip_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/sim/gossip/*.cpp)
 add_executable(gossip_scale EXCLUDE_FROM_ALL ${gossip_sources})
 target_link_libraries(gossip_scale pg_ha_driver)
 list(FILTER gossip_sources EXCLUDE REGEX "/main\\.cpp$")
-add_executable(gossip_scale_planted EXCLUDE_FROM_ALL ${gossip_sources} src/sim/gossip/main.cpp)
-target_link_libraries(gossip_scale_planted pg_ha_planted Threads::Threads)
 add_executable(gossip_scale_tests ${gossip_sources} src/sim/gossip/tests/scale_test.cpp)
 target_include_directories(gossip_scale_tests PRIVATE ${CMAKE_BINARY_DIR}/include/sim)
 target_link_libraries(gossip_scale_tests pg_ha_planted GTest::gtest GTest::gtest_main Threads::Threads)
