@@ -6,8 +6,6 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 
-#include <cmath>
-
 namespace pg_ha::cli {
 
 namespace {
@@ -73,11 +71,6 @@ void run_amcheck(PrivateServer &server, bool shows_progress) {
                       "If pg_amcheck finds the same on the primary, repair it there. Then make a full backup.");
 }
 
-std::string seconds_text(double seconds) {
-    const long tenths = std::lround(seconds * 10);
-    return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
-}
-
 } // namespace
 
 CheckedData check_data(PrivateServer &server, const Backup &backup, bool shows_progress) {
@@ -93,9 +86,9 @@ CheckedData check_data(PrivateServer &server, const Backup &backup, bool shows_p
 
 std::string describe_test(const Recovered &recovered, const CheckedData &checked) {
     return "Restoring backup " + recovered.backup.label + " (" + format_bytes(recovered.backup.database_bytes) +
-           ") and " + format_bytes(recovered.wal_bytes) + " of WAL took " + seconds_text(recovered.seconds()) +
+           ") and " + format_bytes(recovered.wal_bytes) + " of WAL took " + format_seconds(recovered.seconds(), 1) +
            ".\npg_amcheck has checked " + std::to_string(checked.databases) + " databases in " +
-           seconds_text(checked.seconds) + ".\n" + recovered.summary.text();
+           format_seconds(checked.seconds, 1) + ".\n" + recovered.summary.text();
 }
 
 } // namespace pg_ha::cli

@@ -5,6 +5,7 @@
 //
 // Must never begin on a cluster that is not healthy.
 #include "cli/host/account.hpp"
+#include "cli/output/table.hpp"
 #include "client/wait.hpp"
 #include "core/address_text.hpp"
 #include "command_lock.hpp"
@@ -20,7 +21,6 @@
 #include "status.hpp"
 
 #include <chrono>
-#include <cstdio>
 #include <cstdlib>
 #include <iostream>
 #include <unistd.h>
@@ -107,9 +107,7 @@ void interrupt(Cluster &cluster, CommandLock &lock, DrillClient &client, const s
     client.longest_pause();
     take_away();
     write_some(client);
-    char seconds[32];
-    std::snprintf(seconds, sizeof seconds, "%.2f s", client.longest_pause());
-    std::cout << "  the client could not write for " << seconds << std::endl;
+    std::cout << "  the client could not write for " << format_seconds(client.longest_pause(), 2) << std::endl;
     wait_until_healthy(cluster, true);
 }
 

@@ -18,7 +18,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <cstdio>
 #include <iostream>
 #include <optional>
 #include <sstream>
@@ -271,10 +270,8 @@ void switch_over(Cluster &cluster, const std::string &to, const SwitchoverOption
                       "\"pg_hactl status\" shows the primary, or what is blocking an election.", exit_no_primary);
     if (after->name == before.name)
         throw Failure("no switchover: " + before.name + " is the primary again", "SELECT * FROM ha_events on it shows each step.");
-    char seconds[32];
-    std::snprintf(seconds, sizeof seconds, "%.2f s", took.count());
     std::cout << after->name << " is the primary" << (after->term.empty() ? "" : " of term " + after->term) << ", after " << before.name
-              << "; the switchover took " << seconds << "\n";
+              << "; the switchover took " << format_seconds(took.count(), 2) << "\n";
     if (!to.empty() && after->name != to)
         throw Failure(after->name + " was elected instead of " + to, "SELECT * FROM ha_events there shows why.");
 }

@@ -7,8 +7,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <iomanip>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -130,11 +128,7 @@ std::string replay_lag_of(const Verdicts &verdicts, const std::string &member) {
 
 std::string expected_failover_time(const Verdicts &verdicts) {
     const std::optional<std::string> seconds = verdicts.rows.get(0, "failover_seconds");
-    if (!seconds)
-        return "";
-    std::ostringstream text;
-    text << std::fixed << std::setprecision(1) << std::strtod(seconds->c_str(), nullptr) << " s";
-    return text.str();
+    return seconds ? format_seconds(std::strtod(seconds->c_str(), nullptr), 1) : "";
 }
 
 std::string hint_for_defect(const std::string &code) {

@@ -16,7 +16,6 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
-#include <cstdio>
 #include <cstdlib>
 #include <map>
 #include <set>
@@ -170,12 +169,10 @@ void check_state(const ServerFacts &server, Report &report) {
     if (server.lacks_manager && std::ranges::count(server.health, "missing_workers", &CheckProblem::check) == 0)
         report.find("workers", server.name, "the worker \"pg_ha manager\" does not run: as primary this server could not accept writes",
                     set_there(server, "max_worker_processes", std::to_string(std::atoi(setting_of(server, "max_worker_processes").c_str()) + 8), true));
-    if (std::fabs(server.clock_ahead) > clocks_may_differ) {
-        char seconds[32];
-        std::snprintf(seconds, sizeof seconds, "%.0f s", std::fabs(server.clock_ahead));
-        report.find("clocks", server.name, std::string("its clock is ") + seconds + (server.clock_ahead > 0 ? " ahead of" : " behind") + " this host's",
+    if (std::fabs(server.clock_ahead) > clocks_may_differ)
+        report.find("clocks", server.name,
+                    "its clock is " + format_seconds(std::fabs(server.clock_ahead), 0) + (server.clock_ahead > 0 ? " ahead of" : " behind") + " this host's",
                     "Run a time service on every host: apt install chrony.");
-    }
 }
 
 // Each may be the next primary, and a standby must not have less than its primary.

@@ -8,7 +8,6 @@
 #include "os/files.hpp"
 #include "cli/output/table.hpp"
 
-#include <cstdio>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -17,11 +16,7 @@ namespace {
 
 double in_seconds(Duration duration) { return std::chrono::duration<double>(duration).count(); }
 
-std::string seconds_text(Duration duration) {
-    char text[32];
-    std::snprintf(text, sizeof text, "%.1f s", in_seconds(duration));
-    return text;
-}
+std::string seconds_text(Duration duration) { return format_seconds(in_seconds(duration), 1); }
 
 Json json_of(const Observed &observed) {
     const Incident &incident = observed.incident;

@@ -44,6 +44,12 @@ std::string time_text(std::int64_t seconds) {
     return text;
 }
 
+std::string format_seconds(double seconds, int decimals) {
+    char text[32];
+    std::snprintf(text, sizeof text, "%.*f s", decimals, seconds);
+    return text;
+}
+
 std::string format_bytes(std::uint64_t bytes) {
     if (bytes < 10240)
         return std::to_string(bytes) + " bytes";

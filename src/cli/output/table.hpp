@@ -15,6 +15,8 @@ std::string format_table(const std::vector<std::vector<std::string>> &rows);
 
 std::string time_text(std::int64_t seconds); // since 1970; local
 
+std::string format_seconds(double seconds, int decimals); // "2.3 s"
+
 std::string format_bytes(std::uint64_t bytes); // "980 bytes", "14 kB", "2.3 GB"
 
 } // namespace pg_ha::cli

@@ -15,6 +15,7 @@
 #include "cli/cluster/unlogged_tables.hpp"
 #include "cli/config/change.hpp"
 #include "cli/host/account.hpp"
+#include "cli/output/table.hpp"
 #include "client/wait.hpp"
 #include "os/process.hpp"
 #include "own_values.hpp"
@@ -22,7 +23,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -408,10 +408,8 @@ void RollingRestart::take(const Survey &before, const Step &step) {
                           repeat_hint);
     forced_.erase(step.name);
     restarted_.insert(step.name);
-    char seconds[32];
-    std::snprintf(seconds, sizeof seconds, "%.1f s", std::chrono::duration<double>(Clock::now() - begun).count());
     std::cout << "  " << step.name << (server.primary ? " is the primary again after " : " is back in service after ")
-              << seconds << std::endl;
+              << format_seconds(std::chrono::duration<double>(Clock::now() - begun).count(), 1) << std::endl;
 }
 
 int RollingRestart::run() {
