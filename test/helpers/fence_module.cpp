@@ -24,7 +24,7 @@ PGDLLEXPORT Datum fence_empty_standby_names(PG_FUNCTION_ARGS);
 }
 
 Datum fence_record_end(PG_FUNCTION_ARGS) {
-    PG_RETURN_LSN(end_of_record(PG_GETARG_LSN(0)));
+    PG_RETURN_LSN(pg_ha::end_of_record(PG_GETARG_LSN(0)));
 }
 
 Datum fence_empty_standby_names(PG_FUNCTION_ARGS) {
