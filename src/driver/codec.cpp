@@ -489,6 +489,8 @@ std::string release_before_1_6(std::string_view message, bool sender_has_data) {
     if (!in.ParseFromArray(message.data(), static_cast<int>(message.size())) || !(in.has_heartbeat() || in.has_heartbeat_reply()))
         return "";
     const wire::MemberReport &report = in.has_heartbeat() ? in.heartbeat().self() : in.heartbeat_reply().self();
+    if (report.role() == static_cast<std::uint32_t>(Role::passive)) // an observer, whose report has only its WAL position
+        return "";
     if (!report.keeps_record())
         return "1.0";
     if (sender_has_data && !report.has_fitness())

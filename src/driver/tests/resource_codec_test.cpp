@@ -44,6 +44,7 @@ TEST(ResourceCodec, OnlyProofMakesAReleaseTooOld) {
         wire::Message message;
         EXPECT_TRUE(message.ParseFromString(heartbeat_with(report)));
         message.mutable_heartbeat()->mutable_self()->mutable_fitness();
+        message.mutable_heartbeat()->mutable_self()->set_role(static_cast<std::uint32_t>(Role::standby));
         return message;
     };
     EXPECT_EQ(release_before_1_6(of_version(10200).SerializeAsString(), true), "1.2");
@@ -56,6 +57,8 @@ TEST(ResourceCodec, OnlyProofMakesAReleaseTooOld) {
     EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), false), "") << "no witness has a fitness";
     unknown.mutable_heartbeat()->mutable_self()->clear_keeps_record();
     EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), false), "1.0");
+    unknown.mutable_heartbeat()->mutable_self()->clear_role();
+    EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), false), "") << "an observer of 1.6 sends no more";
     unknown.mutable_vote_request();
     unknown.clear_heartbeat();
     EXPECT_EQ(release_before_1_6(unknown.SerializeAsString(), true), "");

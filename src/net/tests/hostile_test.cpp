@@ -256,6 +256,7 @@ struct MemberOfRelease {
     void send_heartbeat() {
         Message message = heartbeat(greeting.id, n1.options.self);
         std::get<Heartbeat>(message.body).self.fitness.emplace();
+        std::get<Heartbeat>(message.body).self.role = Role::standby;
         Outside outside;
         outside.resources.set(Resource::pg_ha_version, number);
         outside_board().tell(outside);
