@@ -60,15 +60,17 @@ CREATE FUNCTION forbid() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE
 CREATE EVENT TRIGGER forbid ON ddl_command_start EXECUTE FUNCTION forbid();
 END
 like(($cluster->try_sql($primary, 'ALTER EXTENSION pg_ha UPDATE'))[2], qr/no DDL here/, 'control: DDL is forbidden');
-$cluster->sql($primary, 'ALTER DATABASE postgres SET default_transaction_read_only = on');
+$cluster->sql($primary, 'SET session_replication_role = replica; GRANT pg_monitor TO reader;'
+    . 'GRANT SELECT ON names TO reader; ALTER DATABASE postgres SET role = reader;'
+    . 'ALTER DATABASE postgres SET default_transaction_read_only = on');
 promote_another();
 $cluster->poll($_, $version, '1.6', "after a promotion, $_ has version 1.6") for $cluster->names;
 is($cluster->sql($primary, q{SELECT count(*), has_table_privilege('reader', 'ha_members', 'SELECT') FROM names}),
     '3|t', "... with the user's view and grant");
 is($cluster->sql($primary, 'SELECT unprotected_commits FROM ha_cluster'), 0, '... and no commit counts as unprotected');
 is($in_app->()->ask($version), '1.1', 'another database keeps its version');
-$cluster->sql($primary, 'BEGIN READ WRITE; ALTER DATABASE postgres RESET ALL; DROP EVENT TRIGGER forbid;'
-    . 'DROP VIEW names; COMMIT');
+$cluster->sql($primary, 'BEGIN READ WRITE; SET ROLE NONE; ALTER DATABASE postgres RESET ALL;'
+    . 'ALTER DATABASE postgres RESET role; DROP EVENT TRIGGER forbid; DROP VIEW names; COMMIT');
 
 # -- a user's function has a name that the last script needs
 install('1.1', q{CREATE FUNCTION ha_join(text, text) RETURNS text RETURN 'mine'});

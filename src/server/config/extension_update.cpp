@@ -22,11 +22,12 @@ namespace {
 constexpr uint64 update_retry_ns = 5 * second_ns;
 
 // The first three are those of SessionUse::ddl: a standby may be away, and an event trigger may forbid DDL. Readers of
-// a view queue behind the update while it waits for that view's lock, so the wait is short.
+// a view queue behind the update while it waits for that view's lock, so the wait is short. The database may
+// have a default role that does not own the extension.
 constexpr std::pair<const char *, const char *> update_settings[] = {
     {"synchronous_commit", "local"}, {"session_replication_role", "replica"},
     {"event_triggers", "off"},       {"search_path", "pg_catalog"},
-    {"lock_timeout", "100ms"},
+    {"lock_timeout", "100ms"},       {"role", "none"},
 };
 
 ExtensionUpdate last_update() {
