@@ -10,11 +10,11 @@
 #include "os/strings.hpp"
 #include "os/user_text.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <iostream>
 #include <pwd.h>
-#include <sstream>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <utility>
@@ -34,8 +34,7 @@ constexpr const char *host_options_variable = "PG_HA_PGBACKREST_OPTIONS";
 
 std::string find_program(const std::string &name) {
     const char *path = std::getenv("PATH");
-    std::istringstream directories(std::string(path != nullptr ? path : "") + ":/usr/local/bin:/usr/bin");
-    for (std::string directory; std::getline(directories, directory, ':');)
+    for (std::string directory : os::split(std::string(path != nullptr ? path : "") + ":/usr/local/bin:/usr/bin", ':'))
         if (directory.starts_with('/') && ::access(directory.append("/").append(name).c_str(), X_OK) == 0)
             return directory;
     throw Failure(name + " is not installed on this host", "Install it with the system's package manager.");
@@ -145,8 +144,7 @@ os::Command command_for(const Repository &repository, const PgBackRestCall &call
 std::string pgbackrest_message(const std::string &output) {
     constexpr std::size_t message_bytes_max = 1500;
     std::string message;
-    std::istringstream lines(output);
-    for (std::string line; std::getline(lines, line);) {
+    for (std::string line : os::lines_of(output)) {
         if (const std::size_t ciphertext = line.find("Salted__"); ciphertext != std::string::npos) // OpenSSL's mark
             line.replace(ciphertext, std::string::npos, "(encrypted)");
         const std::string_view text = os::trim_blanks(std::string_view(line).substr(line.starts_with("P00 ") ? 4 : 0));
@@ -270,10 +268,9 @@ std::string version_problem(const std::string &version_output, int postgres_majo
         return "pgBackRest is not installed";
     const std::string number = version_output.substr(begin, version_output.find('\n') - begin);
     Version found{};
-    std::istringstream parts(number);
-    std::string part;
-    for (std::size_t i = 0; i < found.size() && std::getline(parts, part, '.'); i++)
-        found.at(i) = std::strtoul(part.c_str(), nullptr, 10);
+    const std::vector<std::string> parts = os::split(number, '.');
+    for (std::size_t i = 0; i < std::min(found.size(), parts.size()); i++)
+        found.at(i) = std::strtoul(parts[i].c_str(), nullptr, 10);
     const Version needed = postgres_major <= 15   ? Version{2, 41, 0}
                            : postgres_major == 16 ? Version{2, 46, 0}
                            : postgres_major == 17 ? Version{2, 53, 1}

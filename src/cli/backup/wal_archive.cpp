@@ -9,8 +9,6 @@
 #include "os/strings.hpp"
 
 #include <algorithm>
-#include <iomanip>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -98,11 +96,7 @@ std::uint64_t lsn_value(const std::string &text) {
     return raw(*lsn);
 }
 
-std::string history_file_name(std::uint32_t timeline) {
-    std::ostringstream name;
-    name << std::hex << std::uppercase << std::setfill('0') << std::setw(8) << timeline << ".history";
-    return name.str();
-}
+std::string history_file_name(std::uint32_t timeline) { return history_name(static_cast<Timeline>(timeline)); }
 
 std::vector<TimelineFork> parse_history(const std::string &text) {
     std::vector<TimelineFork> forks;

@@ -240,11 +240,9 @@ int run_diverged(const DivergedOptions &options) {
     KeptRange range = kept.range;
     if (!range.from) // what is not known begins with the oldest segment that is kept
         range.from = static_cast<Lsn>(parse_segment(files[0].name, files[0].bytes)->number * files[0].bytes);
-    char history[32];
-    std::snprintf(history, sizeof history, "/%08X.history", raw(range.timeline));
     WalSummary summary;
     std::string complaint;
-    for (const WalPiece &piece : pieces_of(range, os::read_text(kept.directory + history))) {
+    for (const WalPiece &piece : pieces_of(range, os::read_text(kept.directory + "/" + history_name(range.timeline)))) {
         const std::string why = read_wal(kept, piece, files, [&](const std::string &line) {
             if (options.records)
                 std::cout << line << "\n";

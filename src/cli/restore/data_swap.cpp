@@ -15,6 +15,7 @@
 #include "member/replacement.hpp"
 #include "member/running.hpp"
 
+#include <absl/time/time.h>
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -100,14 +101,8 @@ std::uint64_t data_bytes(const std::string &data) {
 }
 
 std::string new_restore_id() {
-    const auto now = std::chrono::system_clock::now();
-    const std::time_t seconds = std::chrono::system_clock::to_time_t(now);
-    std::tm parts = {};
-    ::gmtime_r(&seconds, &parts);
-    std::string text(32, '\0');
-    text.resize(std::strftime(text.data(), text.size(), "%Y%m%dT%H%M%S", &parts));
-    const auto fraction = std::chrono::duration_cast<std::chrono::milliseconds>(now.time_since_epoch()).count() % 1000;
-    return text + std::to_string(1000 + fraction).substr(1);
+    return absl::FormatTime("%Y%m%dT%H%M%S%E3f", absl::FromChrono(std::chrono::system_clock::now()),
+                            absl::UTCTimeZone());
 }
 
 std::string old_data_directory(const std::string &data, const std::string &restore_id) {
