@@ -86,28 +86,18 @@ std::string run_on_repository_host(const Repository &repository, const std::vect
 }
 
 // Reads pgBackRest's log at the level "detail", in which the line of each file has "(SIZE, 12.34%)".
-class CopyProgress {
-public:
-    explicit CopyProgress(std::string text) : line_(std::move(text)) {}
-
-    os::Heard hear(const std::string &line) {
-        const std::string_view level = std::string_view(line).substr(0, line.find(':'));
-        if (level.ends_with(" WARN")) {
-            end();
-            std::cerr << "WARNING:  pgBackRest:" << line.substr(level.size() + 1);
-        } else if (const std::size_t sign = line.rfind("%)"); level.ends_with(" DETAIL") && sign != std::string::npos) {
-            line_.show(std::strtoul(line.c_str() + line.rfind(' ', sign) + 1, nullptr, 10));
-        } else if (!level.ends_with(" DETAIL") && !level.ends_with(" INFO")) {
-            return os::Heard::a_line;
-        }
-        return os::Heard::progress;
+os::Heard hear_copy(ProgressLine &progress, const std::string &line) {
+    const std::string_view level = std::string_view(line).substr(0, line.find(':'));
+    if (level.ends_with(" WARN")) {
+        progress.end();
+        std::cerr << "WARNING:  pgBackRest:" << line.substr(level.size() + 1);
+    } else if (const std::size_t sign = line.rfind("%)"); level.ends_with(" DETAIL") && sign != std::string::npos) {
+        progress.show(std::strtoul(line.c_str() + line.rfind(' ', sign) + 1, nullptr, 10));
+    } else if (!level.ends_with(" DETAIL") && !level.ends_with(" INFO")) {
+        return os::Heard::a_line;
     }
-
-    void end() { line_.end(); }
-
-private:
-    ProgressLine line_;
-};
+    return os::Heard::progress;
+}
 
 os::Command command_for(const Repository &repository, const PgBackRestCall &call) {
     // pgBackRest runs these only where the repository is.
@@ -167,10 +157,10 @@ std::string without_credentials(std::string text, const Repository &repository) 
 }
 
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call) {
-    CopyProgress progress(call.progress);
+    ProgressLine progress(call.progress);
     os::Hear hear;
     if (!call.progress.empty())
-        hear = [&progress](const std::string &line) { return progress.hear(line); };
+        hear = [&progress](const std::string &line) { return hear_copy(progress, line); };
     const os::Ran ran = os::run(command_for(repository, call), os::Echo::off, hear, os::Family::group, call.timeout);
     progress.end();
     if (ran.status != 0)

@@ -10,18 +10,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-// Runs `decide`, and returns its refusal. An error of the storage is none.
-std::string refusal_of(const std::function<void()> &decide) {
-    try {
-        decide();
-        return "";
-    } catch (const PgBackRestError &) {
-        throw;
-    } catch (const Failure &failure) {
-        return failure.what();
-    }
-}
-
 RestorableSpan span_of_lineage(const Catalog &catalog, std::uint32_t timeline,
                                std::optional<std::uint64_t> first_unarchived) {
     const RestorePlan plan = choose_plan(
@@ -58,12 +46,15 @@ void follow_restores(const Catalog &catalog, Lineage lineage, std::int64_t &sinc
 RestorableSpan restorable_span(const Catalog &catalog, std::uint32_t timeline,
                                std::optional<std::uint64_t> first_unarchived) {
     RestorableSpan span;
-    const std::string refusal = refusal_of([&] {
+    try {
         span = span_of_lineage(catalog, timeline, first_unarchived);
         follow_restores(catalog, catalog.lineage_of(timeline), span.since);
-    });
-    if (span.backups.empty())
-        span.problem = refusal;
+    } catch (const PgBackRestError &) {
+        throw; // an error of the storage is no refusal
+    } catch (const Failure &failure) {
+        if (span.backups.empty())
+            span.problem = failure.what();
+    }
     return span;
 }
 

@@ -5,6 +5,7 @@
 #include "cli/cluster/connection_option.hpp"
 #include "cli/host/assignment.hpp"
 #include "client/failure.hpp"
+#include "os/strings.hpp"
 #include "os/user_text.hpp"
 #include "text.hpp"
 
@@ -88,7 +89,7 @@ int change_settings(const SetOptions &options) {
     for (const Assignment &setting : options.settings) {
         if (const std::string name = name_in_ha_settings(cluster, setting.name); !name.empty())
             return set_protocol_setting(cluster, options, name);
-        intent.settings.insert(folded_name(setting.name));
+        intent.settings.insert(os::lower_case(setting.name)); // PostgreSQL ignores the case of a name
         items.emplace_back(setting.name);
         if (!options.resets)
             items.emplace_back(setting.value);

@@ -7,7 +7,7 @@
 #include "cli/output/table.hpp"
 #include "client/failure.hpp"
 #include "os/process.hpp"
-#include "text.hpp"
+#include "os/strings.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -116,7 +116,7 @@ Json read_config(const ShowOptions &options) {
     const Answer members =
         member.session.ask("SELECT * FROM " + schema + "ha_members WHERE kind = 'data' ORDER BY name");
     for (const std::string &name : options.names)
-        add_own_settings(cluster, members, folded_name(name), config);
+        add_own_settings(cluster, members, os::lower_case(name), config);
     // Only superusers may read the lines.
     const std::optional<Answer> current =
         member.session.try_ask("SELECT hba, ident FROM " + schema + "ha_config_current");

@@ -88,8 +88,6 @@ std::set<std::string> changed_settings(const std::string &before, const std::str
     return names;
 }
 
-std::string folded_name(std::string name) { return os::lower_case(std::move(name)); }
-
 std::string with_setting_of(const std::string &earlier, const std::string &current, const std::string &name) {
     const auto sets_name = [prefix = name + " ="](const std::string &entry) { return entry.starts_with(prefix); };
     const std::string line = entries_where(earlier, sets_name);

@@ -26,9 +26,6 @@ std::vector<std::string> rules_only_in(const std::string &text, const std::strin
 // The settings that were added, removed or changed. Both texts are as ha_config_history stores them.
 std::set<std::string> changed_settings(const std::string &before, const std::string &after);
 
-// PostgreSQL ignores the case of ASCII letters in the name of a setting.
-std::string folded_name(std::string name);
-
 // Both texts are as ha_config_history stores them. Returns `current`, in which `name` is set or unset as in `earlier`.
 std::string with_setting_of(const std::string &earlier, const std::string &current, const std::string &name);
 

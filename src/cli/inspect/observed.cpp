@@ -61,14 +61,14 @@ std::string format_observed(const std::vector<Observed> &all) {
     return format_table(rows);
 }
 
-int run_observed(const ObservedOptions &options) {
-    const std::string directory = find_local_server(options.directory).state_directory() + "/";
+static int run_observed(const std::string &data_directory, bool json) {
+    const std::string directory = find_local_server(data_directory).state_directory() + "/";
     const std::string heard = os::read_text(directory + observing_file);
     if (heard.empty())
         throw Failure("no observer has written anything to \"" + directory + "\"",
                       "Set pg_ha.mode = observe and restart the server. If you have done that, check the server log.");
     const std::vector<Observed> all = read_observed(directory + observed_file);
-    if (options.json) {
+    if (json) {
         for (const Observed &observed : all)
             std::cout << json_line(json_of(observed));
         return exit_done;
@@ -79,9 +79,10 @@ int run_observed(const ObservedOptions &options) {
 }
 
 Action observed_command(CommandLine &line) {
-    ObservedOptions observed;
-    line.option("pgdata,D", "DIRECTORY", observed.directory, local_directory_help);
-    line.flag("json", observed.json, "print one JSON object per line");
+    std::string directory;
+    bool json = false;
+    line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
+    line.flag("json", json, "print one JSON object per line");
     line.parse({
         .description = "pg_hactl observed reports on a server that runs with pg_ha.mode = observe under another\n"
                        "cluster manager. For each loss of the primary, it shows what pg_ha would have done and\n"
@@ -89,8 +90,7 @@ Action observed_command(CommandLine &line) {
         .usage = {"[-D DIRECTORY] [--json]"},
         .exit_status = "0 success, 1 no observer has run, 4 invalid command line.",
     });
-    observed.directory = absolute_if_given(observed.directory);
-    return [observed] { return run_observed(observed); };
+    return [directory = absolute_if_given(directory), json] { return run_observed(directory, json); };
 }
 
 } // namespace pg_ha::cli

@@ -10,12 +10,6 @@
 
 namespace pg_ha::cli {
 
-struct ObservedOptions {
-    std::string directory; // empty: Debian's cluster
-    bool json = false;
-};
-int run_observed(const ObservedOptions &options); // throws Failure
-
 std::string format_observed(const std::vector<Observed> &all);
 
 } // namespace pg_ha::cli

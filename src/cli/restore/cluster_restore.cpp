@@ -361,8 +361,6 @@ void ClusterRestore::finish_copy() try {
     }
     for (const std::string &warning : disable_subscriptions(server_))
         warn(warning);
-    if (const auto warning = prepared_transactions_warning(server_))
-        warn(*warning);
 } catch (const Failure &failure) {
     throw Failure(failure.what(),
                   failure.hint() + (failure.hint().empty() ? "" : " ") + "You can still choose another time.",

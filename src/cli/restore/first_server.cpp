@@ -156,8 +156,6 @@ void FirstServerRestore::make_copy() {
     copy_ = make_restored_copy(server_, repository_, plan_.value(), options);
     for (const std::string &warning : disable_subscriptions(server_))
         warn(warning);
-    if (const auto warning = prepared_transactions_warning(server_))
-        warn(*warning);
     remove_traces_of_recovery(restored_copy_directory(server_));
     std::cout << copy_->summary.text() << std::flush;
     if (std::exchange(repository_.is_staged, false))

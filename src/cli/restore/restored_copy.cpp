@@ -110,14 +110,11 @@ std::vector<std::string> disable_subscriptions(const LocalServer &server) {
     for (std::size_t at = 0; at + 1 < names.size(); at += 2)
         warnings.push_back("subscription \"" + names[at] + "\" in database \"" + names[at + 1] +
                            "\" is disabled, because it could skip changes; to resume it, see docs/restore.md");
+    if (!os::entries(restored_copy_directory(server) + "/pg_twophase").empty())
+        warnings.emplace_back(
+            "the restored data has prepared transactions, which keep their locks and hold back VACUUM; find them in "
+            "pg_prepared_xacts, and end each with COMMIT PREPARED or ROLLBACK PREPARED");
     return warnings;
-}
-
-std::optional<std::string> prepared_transactions_warning(const LocalServer &server) {
-    if (os::entries(restored_copy_directory(server) + "/pg_twophase").empty())
-        return std::nullopt;
-    return "the restored data has prepared transactions, which keep their locks and hold back VACUUM; find them in "
-           "pg_prepared_xacts, and end each with COMMIT PREPARED or ROLLBACK PREPARED";
 }
 
 void remove_restored_copy(const LocalServer &server) {

@@ -37,10 +37,8 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
 // A publisher does not resend what a subscription has confirmed, and a copy would consume the original's changes.
 // Returns a warning for each subscription of the finished copy. Call it only once the members have stopped: it may
 // commit, and later restores take a timeline's first commit for the end of the old cluster.
+// A last warning is about prepared transactions, which their transaction manager has usually ended and forgotten.
 std::vector<std::string> disable_subscriptions(const LocalServer &server);
-
-// Returns a warning if the finished copy has any. Their transaction manager has usually ended and forgotten them.
-std::optional<std::string> prepared_transactions_warning(const LocalServer &server);
 
 // Also ends a server that a killed command has left in it.
 void remove_restored_copy(const LocalServer &server);
