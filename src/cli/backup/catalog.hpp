@@ -4,6 +4,7 @@
 // copy of a repository gives the same decisions on each host.
 #pragma once
 
+#include "pgbackrest.hpp"
 #include "wal_archive.hpp"
 #include "wal_segment.hpp"
 
@@ -43,5 +44,17 @@ FirstCommit first_commit_after(const Catalog &catalog, const Lineage &lineage, s
 // The last value of that field in these segments, from `lsn` on.
 std::optional<WallTime> last_time_in(const Catalog &catalog, const SegmentFiles &segments, std::uint64_t lsn,
                                      std::optional<WallTime> WalTimes::*field);
+
+// Compares a backup's manifest with the list of files in the repository. It reads no stored file, so only a restore
+// test finds wrong bytes.
+
+// Returns the files in the directory of that backup.
+using BackupLister = std::function<const FileSizes &(const std::string &label)>;
+
+// Names a file that the backup needs and that is missing or too short, also in an earlier backup. Empty if none is.
+std::string manifest_defect(const std::string &manifest, const std::string &label, const BackupLister &files_of);
+
+// The same with the manifest in the repository. Throws PgBackRestError if that cannot be read.
+std::string backup_defect(const Repository &repository, const std::string &label, const BackupLister &files_of);
 
 } // namespace pg_ha::cli

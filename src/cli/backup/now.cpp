@@ -9,7 +9,6 @@
 #include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "expiry.hpp"
-#include "label_zone.hpp"
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
 #include "primary_host.hpp"

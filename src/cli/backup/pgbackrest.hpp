@@ -83,4 +83,8 @@ std::string version_from_repository_host(const Repository &repository, const std
 // Why the pgBackRest that prints this for "pgbackrest version" cannot serve that PostgreSQL. Empty if it can.
 std::string version_problem(const std::string &version_output, int postgres_major);
 
+// pgBackRest names a backup after the local time, and refuses a label that does not sort after the earlier ones.
+// The value of TZ for a backup at `now`. It is UTC, unless another zone or clock has made a label that is still ahead.
+std::string label_zone(const std::vector<std::string> &labels, std::int64_t now);
+
 } // namespace pg_ha::cli

@@ -9,7 +9,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
-#include "stored_segment.hpp"
+#include "stored_wal.hpp"
 #include "wal_batch.hpp"
 
 #include <array>

@@ -7,6 +7,8 @@
 #include "client/failure.hpp"
 #include "wal_archive.hpp"
 
+#include <span>
+
 namespace pg_ha::cli {
 
 // All methods throw Failure.
@@ -44,5 +46,14 @@ Failure other_history(const Repository &repository, const std::string &file);
 
 // Throws that refusal if the stanza has WAL of a timeline that only shares its number with one of `lineage`.
 void require_same_history(const Repository &repository, const RepositoryInfo &info, const Lineage &lineage);
+
+// Reads a WAL segment from the repository without a data directory, which "pgbackrest archive-get" needs.
+
+// pgBackRest puts the SHA-1 of a segment into the name of its file, but does not compare it when it reads the file.
+bool has_checksum_of(const std::string &path, std::span<const unsigned char> segment);
+
+// Returns no bytes if the file is missing or damaged. Throws PgBackRestError if the repository cannot be read.
+std::vector<unsigned char> read_stored_segment(const Repository &repository, const std::string &path,
+                                               std::uint64_t segment_bytes);
 
 } // namespace pg_ha::cli

@@ -6,7 +6,6 @@
 #include "member/wal_files.hpp"
 #include "os/files.hpp"
 #include "pgbackrest.hpp"
-#include "stored_segment.hpp"
 #include "stored_wal.hpp"
 #include "wal_batch.hpp"
 #include "writer.hpp"

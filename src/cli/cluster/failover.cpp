@@ -2,7 +2,7 @@
 //
 // pg_hactl failover: makes a standby the primary where the members cannot elect one. It shows what may be lost, and
 // must never accept that loss unless the user has, by an option or at a prompt.
-#include "cli/output/prompt.hpp"
+#include "cli/output/consent.hpp"
 #include "cluster.hpp"
 #include "connection_option.hpp"
 #include "status.hpp"

@@ -5,10 +5,10 @@
 #pragma once
 
 #include "cli/command/refusals.hpp"
-#include "cli/output/prompt.hpp"
 #include "cli/host/hba_rules.hpp"
 #include "cli/host/host_member.hpp"
 #include "cli/host/server_control.hpp"
+#include "cli/output/consent.hpp"
 #include "client/session.hpp"
 
 #include <functional>

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "consent.hpp"
 
-#include "cli/output/prompt.hpp"
 #include "client/failure.hpp"
+#include "os/process.hpp"
+#include "sign_of_life.hpp"
 
 #include <iostream>
 #include <unistd.h>
@@ -23,6 +24,15 @@ void Consent::require(const std::string &question) const {
     std::cout << question << " [y/N] " << std::flush;
     if (const std::string answer = answer_of_user(); answer != "y" && answer != "Y" && answer != "yes")
         throw Failure("not confirmed", "Nothing has been changed.");
+}
+
+std::string answer_of_user() {
+    std::string line;
+    for (char c = 0; ::read(STDIN_FILENO, &c, 1) == 1 && c != '\n' && c != '\r';)
+        line += c;
+    note_end_of_prompt();
+    os::leave_if_stopped();
+    return line;
 }
 
 } // namespace pg_ha::cli

@@ -19,4 +19,7 @@ struct Consent {
     void require(const std::string &question) const;
 };
 
+// The user's answer to a prompt.
+std::string answer_of_user(); // a line from the terminal; throws os::Stopped at once if the process is interrupted
+
 } // namespace pg_ha::cli

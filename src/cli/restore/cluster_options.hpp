@@ -30,4 +30,12 @@ struct ClusterRestoreOptions {
     void check(const CommandLine &line, bool is_cluster) const;
 };
 
+// What a restore of the cluster shows and asks before it begins.
+
+// The time and the backup, to follow "This restores ... to".
+std::string describe_goal(const RestorePlan &plan);
+
+// Throws Failure unless the user gives the cluster's name.
+void require_confirmation(const ClusterRestoreOptions &options, const std::string &cluster_name);
+
 } // namespace pg_ha::cli

@@ -8,7 +8,7 @@
 #include "cli/host/server_control.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/procedure/procedure.hpp"
-#include "confirmation.hpp"
+#include "cluster_options.hpp"
 #include "journal.hpp"
 #include "lost_settings.hpp"
 #include "member/kept_data.hpp"

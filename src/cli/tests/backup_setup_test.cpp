@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
+#include "cli/backup/catalog.hpp"
 #include "cli/backup/info.hpp"
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/setup_options.hpp"
 #include "cli/backup/repository_arguments.hpp"
-#include "cli/backup/label_zone.hpp"
-#include "cli/backup/manifest.hpp"
 #include "driver/repository_file.hpp"
 
 #include <gtest/gtest.h>
