@@ -6,7 +6,6 @@
 // reported as done nor allowed to expire others before a later commit on the same server has been confirmed.
 #include "backup_json.hpp"
 #include "cli/command/command_line.hpp"
-#include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "expiry.hpp"
 #include "os/process.hpp"

@@ -2,7 +2,6 @@
 #include "restore_point.hpp"
 
 #include "client/wait.hpp"
-#include "os/process.hpp"
 
 #include <chrono>
 

@@ -15,7 +15,6 @@
 #include "wal_summary.hpp"
 
 #include <algorithm>
-#include <cstdio>
 #include <iostream>
 
 namespace pg_ha::cli {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_checks.hpp"
 
-#include "cli/host/programs.hpp"
 #include "cli/host/restart_checks.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/output/table.hpp"

@@ -17,7 +17,6 @@
 #include "os/line_log.hpp"
 #include "restored_copy.hpp"
 
-#include <algorithm>
 #include <array>
 #include <iostream>
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "new_primary.hpp"
 
-#include "cli/host/programs.hpp"
 #include "cli/member/setup.hpp"
 #include "driver/password_file.hpp"
 #include "member_steps.hpp"

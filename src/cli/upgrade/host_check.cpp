@@ -5,7 +5,6 @@
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/trial.hpp"
-#include "cli/host/host_member.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/output/table.hpp"
 #include "collations.hpp"
