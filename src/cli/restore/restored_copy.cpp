@@ -64,6 +64,42 @@ std::uint32_t prepare_for_archiving(const std::string &copy) {
     return raw(end.timeline);
 }
 
+// An SQL condition. Names in shared catalogs may have any encoding, so they are compared as bytes.
+std::string is_login_role(const std::string &name) {
+    std::string bytes;
+    for (const unsigned char byte : name)
+        bytes += "\\\\" + std::to_string(byte / 64) + std::to_string(byte / 8 % 8) + std::to_string(byte % 8);
+    return "rolcanlogin AND namesend(rolname) = E'" + bytes + "'::bytea";
+}
+
+// Proves that a restored copy can become the primary of this host's member. Its roles, extension and prepared
+// transactions are those of the restored time, but the member's settings are today's.
+// `role` is the one with which the members log in, or empty. Throws Failure.
+// A stanza can have backups from before the cluster was created.
+void check_can_be_member(PrivateServer &copy, const std::string &role) {
+    const char *chosen = std::getenv("PGUSER");
+    const std::string superuser = chosen != nullptr && *chosen != '\0' ? chosen : system_user_name();
+    std::string query = "SELECT 'extension'::name AS name FROM pg_extension WHERE extname = 'pg_ha'";
+    query += " UNION SELECT 'update' FROM pg_available_extensions WHERE name = 'pg_ha' AND default_version IN"
+             " (SELECT installed_version UNION SELECT target FROM pg_extension_update_paths('pg_ha')"
+             " WHERE source = installed_version AND path IS NOT NULL)";
+    query += " UNION SELECT 'role' FROM pg_authid WHERE (rolreplication OR rolsuper) AND " + is_login_role(role);
+    query += " UNION SELECT 'superuser' FROM pg_authid WHERE rolsuper AND " + is_login_role(superuser);
+    const std::vector<std::string> found = copy.query_names(query, "postgres");
+    const auto lacks = [&found](const char *name) { return std::ranges::count(found, name) == 0; };
+    const char *hint = "Restore a later time, or follow docs/manual-restore.md.";
+    if (lacks("extension"))
+        throw Failure("the database \"postgres\" had no extension pg_ha at that time", hint);
+    if (lacks("update"))
+        throw Failure("the extension pg_ha had a version at that time that this release cannot update",
+                      "Install the release of pg_ha that ran then, or a later one.");
+    if (!role.empty() && lacks("role"))
+        throw Failure("the members' role \"" + role + "\" could not log in at that time", hint);
+    if (lacks("superuser"))
+        throw Failure("the role \"" + superuser + "\" could not log in as a superuser at that time",
+                      "Name a superuser of that time in PGUSER, or restore another time.");
+}
+
 } // namespace
 
 std::string restored_copy_directory(const LocalServer &server) { return restore_directory(server) + "/copy"; }
@@ -128,43 +164,6 @@ void remove_restored_copy(const LocalServer &server) {
 std::uint32_t newest_archived_timeline(const Repository &repository) {
     const WalArchive archive = read_archive(repository, read_restorable_info(repository));
     return archive.timelines.empty() ? 1 : archive.timelines.rbegin()->first;
-}
-
-namespace {
-
-// An SQL condition. Names in shared catalogs may have any encoding, so they are compared as bytes.
-std::string is_login_role(const std::string &name) {
-    std::string bytes;
-    for (const unsigned char byte : name)
-        bytes += "\\\\" + std::to_string(byte / 64) + std::to_string(byte / 8 % 8) + std::to_string(byte % 8);
-    return "rolcanlogin AND namesend(rolname) = E'" + bytes + "'::bytea";
-}
-
-} // namespace
-
-// A stanza can have backups from before the cluster was created.
-void check_can_be_member(PrivateServer &copy, const std::string &role) {
-    const char *chosen = std::getenv("PGUSER");
-    const std::string superuser = chosen != nullptr && *chosen != '\0' ? chosen : system_user_name();
-    std::string query = "SELECT 'extension'::name AS name FROM pg_extension WHERE extname = 'pg_ha'";
-    query += " UNION SELECT 'update' FROM pg_available_extensions WHERE name = 'pg_ha' AND default_version IN"
-             " (SELECT installed_version UNION SELECT target FROM pg_extension_update_paths('pg_ha')"
-             " WHERE source = installed_version AND path IS NOT NULL)";
-    query += " UNION SELECT 'role' FROM pg_authid WHERE (rolreplication OR rolsuper) AND " + is_login_role(role);
-    query += " UNION SELECT 'superuser' FROM pg_authid WHERE rolsuper AND " + is_login_role(superuser);
-    const std::vector<std::string> found = copy.query_names(query, "postgres");
-    const auto lacks = [&found](const char *name) { return std::ranges::count(found, name) == 0; };
-    const char *hint = "Restore a later time, or follow docs/manual-restore.md.";
-    if (lacks("extension"))
-        throw Failure("the database \"postgres\" had no extension pg_ha at that time", hint);
-    if (lacks("update"))
-        throw Failure("the extension pg_ha had a version at that time that this release cannot update",
-                      "Install the release of pg_ha that ran then, or a later one.");
-    if (!role.empty() && lacks("role"))
-        throw Failure("the members' role \"" + role + "\" could not log in at that time", hint);
-    if (lacks("superuser"))
-        throw Failure("the role \"" + superuser + "\" could not log in as a superuser at that time",
-                      "Name a superuser of that time in PGUSER, or restore another time.");
 }
 
 void check_fits_settings(const std::string &copy, const LocalServer &server) {

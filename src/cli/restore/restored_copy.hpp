@@ -6,7 +6,6 @@
 #include "cli/backup/restore_plan.hpp"
 #include "cli/backup/restore_summary.hpp"
 #include "cli/host/local_server.hpp"
-#include "cli/host/private_server.hpp"
 
 namespace pg_ha::cli {
 
@@ -47,13 +46,7 @@ void remove_restored_copy(const LocalServer &server);
 
 std::uint32_t newest_archived_timeline(const Repository &repository);
 
-// Proves that a restored copy can become the primary of this host's member. Its roles, extension and prepared
-// transactions are those of the restored time, but the member's settings are today's.
-
-// `role` is the one with which the members log in, or empty. Throws Failure.
-void check_can_be_member(PrivateServer &copy, const std::string &role);
-
-// `copy` is a data directory that was shut down. Throws Failure.
+// Throws Failure unless today's settings of the member allow `copy`, which was shut down, to start.
 void check_fits_settings(const std::string &copy, const LocalServer &server);
 
 } // namespace pg_ha::cli
