@@ -9,6 +9,7 @@
 #include "replace_file.hpp"
 #include "server.hpp"
 #include "shared/compat.hpp"
+#include "shared/guc.hpp"
 #include "shared/standing.hpp"
 
 extern "C" {
@@ -148,13 +149,7 @@ struct Plan {
 };
 
 void reset_in_auto_conf(const std::string &name) {
-    guarded([&name] {
-        AlterSystemStmt *statement = makeNode(AlterSystemStmt);
-        statement->setstmt = makeNode(VariableSetStmt);
-        statement->setstmt->kind = VAR_RESET;
-        statement->setstmt->name = pstrdup(name.c_str());
-        run_alter_system(statement);
-    });
+    guarded([&name] { run_alter_system(make_alter_system(name.c_str(), nullptr)); });
     emit(LOG, "pg_ha: moved " + name + " from postgresql.auto.conf to " + in_quotes(ConfigFileName),
          "It would have overridden the cluster's value. It applies again when the cluster resets the setting.");
 }

@@ -28,6 +28,7 @@
 #include "readiness/readiness.hpp"
 #include "rejoin_watch.hpp"
 #include "retention.hpp"
+#include "shared/guc.hpp"
 #include "shared/shmem.hpp"
 #include "shared/workers.hpp"
 #include "stream/sync_rule.hpp"
@@ -37,9 +38,6 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
-#include "nodes/parsenodes.h"
-#include "nodes/pg_list.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
@@ -97,20 +95,6 @@ bool complain_now(uint64 now) {
     return true;
 }
 
-void alter_system() {
-    A_Const *constant = makeNode(A_Const);
-    constant->val.sval.type = T_String;
-    constant->val.sval.sval = pstrdup("");
-    constant->location = -1;
-    allow_alter_system_here();
-    AlterSystemStmt *statement = makeNode(AlterSystemStmt);
-    statement->setstmt = makeNode(VariableSetStmt);
-    statement->setstmt->kind = VAR_SET_VALUE;
-    statement->setstmt->name = pstrdup("synchronous_standby_names");
-    statement->setstmt->args = list_make1(constant);
-    AlterSystemSetConfigFile(statement);
-}
-
 // False: the text of the error is in `text`.  One transaction; it takes no xid, so the fence lets it pass.
 bool write_setting(char *text, size_t size) {
     MemoryContext caller = CurrentMemoryContext;
@@ -119,7 +103,8 @@ bool write_setting(char *text, size_t size) {
     {
         SetCurrentStatementStartTimestamp();
         StartTransactionCommand();
-        alter_system();
+        allow_alter_system_here();
+        AlterSystemSetConfigFile(make_alter_system("synchronous_standby_names", ""));
         CommitTransactionCommand();
         written = true;
     }

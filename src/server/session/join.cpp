@@ -32,7 +32,6 @@ extern "C" {
 #include "catalog/pg_extension_d.h"
 #include "libpq/crypt.h"
 #include "miscadmin.h"
-#include "parser/parser.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
@@ -238,12 +237,8 @@ Datum ha_set_replication_tls(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     begin_setup_call();
     const char *output = run_prepare("turn on TLS", "tls", {"--step", text_to_cstring(PG_GETARG_TEXT_PP(0))});
-    if (const char *login = strstr(output, "login: ")) { // after any warnings
-        const char *command =
-            psprintf("ALTER SYSTEM SET pg_ha.replication_conninfo = %s", quote_literal_cstr(login + strlen("login: ")));
-        const auto *parsed = static_cast<const RawStmt *>(linitial(raw_parser(command, RAW_PARSE_DEFAULT)));
-        config::run_alter_system(reinterpret_cast<AlterSystemStmt *>(parsed->stmt));
-    }
+    if (const char *login = strstr(output, "login: ")) // after any warnings
+        config::run_alter_system(make_alter_system("pg_ha.replication_conninfo", login + strlen("login: ")));
     kill(PostmasterPid, SIGHUP);
     PG_RETURN_VOID();
 }

@@ -11,6 +11,7 @@
 #include "driver/operations.hpp"
 
 #include "config/alter_system.hpp"
+#include "shared/guc.hpp"
 #include "shared/shmem.hpp"
 #include "spi.hpp"
 
@@ -22,7 +23,6 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
-#include "parser/parser.h"
 #include "utils/acl.h"
 #include "utils/fmgrprotos.h"
 #include "utils/guc.h"
@@ -173,9 +173,7 @@ Datum ha_grant_operator(PG_FUNCTION_ARGS) {
 // SPI refuses ALTER SYSTEM, because a rollback would not undo it.
 Datum ha_set_voter(PG_FUNCTION_ARGS) {
     pg_ha::require_library(); // without the hooks, nothing has checked the caller
-    const char *command = psprintf("ALTER SYSTEM SET pg_ha.voter = %s", PG_GETARG_BOOL(0) ? "on" : "off");
-    const auto *parsed = static_cast<const RawStmt *>(linitial(raw_parser(command, RAW_PARSE_DEFAULT)));
-    pg_ha::config::run_alter_system(reinterpret_cast<AlterSystemStmt *>(parsed->stmt));
+    pg_ha::config::run_alter_system(pg_ha::make_alter_system("pg_ha.voter", PG_GETARG_BOOL(0) ? "on" : "off"));
     (void)DirectFunctionCall1(pg_reload_conf, static_cast<Datum>(0));
     PG_RETURN_VOID();
 }

@@ -475,6 +475,19 @@ config_generic *guc_find(const char *name) {
                     errhint("This server version is not supported.")));
 }
 
+AlterSystemStmt *make_alter_system(const char *name, const char *value) {
+    AlterSystemStmt *statement = makeNode(AlterSystemStmt);
+    statement->setstmt = makeNode(VariableSetStmt);
+    statement->setstmt->kind = value != nullptr ? VAR_SET_VALUE : VAR_RESET;
+    statement->setstmt->name = pstrdup(name);
+    if (value != nullptr) {
+        A_Const *constant = makeNode(A_Const);
+        constant->val.sval = *makeString(pstrdup(value));
+        statement->setstmt->args = lappend(NIL, constant);
+    }
+    return statement;
+}
+
 void guc_define() {
     define_identity();
     define_network();

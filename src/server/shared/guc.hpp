@@ -8,6 +8,7 @@ extern "C" {
 }
 
 struct config_generic; // of PostgreSQL
+struct AlterSystemStmt;
 
 namespace pg_ha {
 
@@ -87,5 +88,8 @@ bool secret_is_in_data_directory();
 // What keeps this server from taking part, for ha_cluster and the log; null when nothing is missing.
 const char *guc_missing(); // e.g. "pg_ha.node_name is not set"
 const char *guc_missing_hint();
+
+// Returns ALTER SYSTEM SET, or RESET if `value` is null. It may raise.
+AlterSystemStmt *make_alter_system(const char *name, const char *value);
 
 } // namespace pg_ha

@@ -10,7 +10,6 @@
 #include "shared/standing.hpp"
 
 extern "C" {
-#include "nodes/makefuncs.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 }
@@ -46,18 +45,9 @@ void set_default_identity() {
 }
 
 void store_default_identity() {
-    for (const char *setting : {name_setting, address_setting}) {
-        if (!is_default_in_use(setting))
-            continue;
-        A_Const *value = makeNode(A_Const);
-        value->val.sval = *makeString(pstrdup(GetConfigOption(setting, false, false)));
-        AlterSystemStmt *statement = makeNode(AlterSystemStmt);
-        statement->setstmt = makeNode(VariableSetStmt);
-        statement->setstmt->kind = VAR_SET_VALUE;
-        statement->setstmt->name = pstrdup(setting);
-        statement->setstmt->args = lappend(NIL, value);
-        AlterSystemSetConfigFile(statement);
-    }
+    for (const char *setting : {name_setting, address_setting})
+        if (is_default_in_use(setting))
+            AlterSystemSetConfigFile(make_alter_system(setting, GetConfigOption(setting, false, false)));
 }
 
 } // namespace pg_ha
