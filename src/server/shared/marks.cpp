@@ -17,15 +17,6 @@ struct MarkPath {
     char text[MAXPGPATH];
 };
 
-bool sync_and_close(int fd) {
-    const bool synced = fd >= 0 && fsync(fd) == 0;
-    const int error = errno;
-    if (fd >= 0)
-        close(fd);
-    errno = error;
-    return synced;
-}
-
 } // namespace
 
 bool mark_exists(const char *name) { return access(MarkPath(name).text, F_OK) == 0; }

@@ -15,6 +15,7 @@
 #include "guc.hpp"
 #include "member_addresses.hpp"
 #include "standing.hpp"
+#include "wal_files.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -49,12 +50,7 @@ bool sync_parent_of(const char *path) {
     strlcpy(parent, path, sizeof(parent));
     get_parent_directory(parent);
     const int fd = open(parent[0] != '\0' ? parent : ".", O_RDONLY | O_DIRECTORY);
-    const bool synced = fd >= 0 ? fsync(fd) == 0 : errno == ENOENT;
-    const int error = errno;
-    if (fd >= 0)
-        close(fd);
-    errno = error;
-    return synced;
+    return fd >= 0 ? sync_and_close(fd) : errno == ENOENT;
 }
 
 // Where it was, unless a setting said otherwise.

@@ -11,6 +11,7 @@ extern "C" {
 #include "access/xlogreader.h"
 }
 
+#include <cerrno>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -129,6 +130,15 @@ XLogRecPtr end_of_last_record() {
     if (XLogSegmentOffset(next, wal_segment_size) == SizeOfXLogLongPHD)
         return next - SizeOfXLogLongPHD;
     return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
+}
+
+bool sync_and_close(int fd) {
+    const bool synced = fd >= 0 && fsync(fd) == 0;
+    const int error = errno;
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+    return synced;
 }
 
 ssize_t read_start_of(const char *path, void *into, size_t size) {

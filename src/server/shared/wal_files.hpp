@@ -32,6 +32,9 @@ XLogRecPtr end_of_record(XLogRecPtr start);
 // The end of the last record that this primary has inserted, flushed or not.
 XLogRecPtr end_of_last_record();
 
+// Takes the result of open(). If it returns false, errno says why open() or fsync() has failed.
+bool sync_and_close(int fd);
+
 // Returns the number of bytes read, or -1 with errno set.
 ssize_t read_start_of(const char *path, void *into, size_t size);
 

@@ -35,6 +35,7 @@
 #include "shared/timeline_files.hpp"
 #include "two_phase.hpp"
 #include "shared/verification.hpp"
+#include "shared/wal_files.hpp"
 #include "shared/watermark.hpp"
 #include "stream/wal_check.hpp"
 
@@ -58,17 +59,6 @@ namespace {
 constexpr const char *placeholder_conninfo = "application_name=pg_ha_chooses_the_primary dbname=postgres";
 constexpr const char *lock_file = "pg_ha.lock"; // in the data directory; src/member/running.cpp looks at it, too
 constexpr int lock_tries = 500;                 // of 10 ms: a server that ends removes postmaster.pid a little earlier
-
-bool sync_path(const char *path, int flags) {
-    const int fd = open(path, flags);
-    if (fd < 0)
-        return false;
-    const bool done = fsync(fd) == 0;
-    const int error = errno;
-    close(fd);
-    errno = error;
-    return done;
-}
 
 bool is_marked_as_standby() { return access(STANDBY_SIGNAL_FILE, F_OK) == 0 && !has_provisional_standby_signal(); }
 
@@ -153,7 +143,7 @@ void hold_copy_at_member_address() {
 
 void leave_former_cluster() {
     if (access(RECOVERY_SIGNAL_FILE, F_OK) == 0 && unlink(STANDBY_SIGNAL_FILE) == 0) // the member's, and it would count more
-        (void)sync_path(".", O_RDONLY);
+        (void)sync_and_close(open(".", O_RDONLY));
     const Failure failure = run_cpp(forget_former_cluster);
     if (failure.failed)
         ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("It came with a copy of a member of a cluster.")));
@@ -212,9 +202,9 @@ const char *write_standby_signal() {
     if (fd < 0)
         return "could not create standby.signal";
     close(fd);
-    if (!sync_path(STANDBY_SIGNAL_FILE, O_RDWR))
+    if (!sync_and_close(open(STANDBY_SIGNAL_FILE, O_RDWR)))
         return "could not fsync standby.signal";
-    if (!sync_path(".", O_RDONLY))
+    if (!sync_and_close(open(".", O_RDONLY)))
         return "could not fsync the data directory";
     return nullptr;
 }
@@ -258,7 +248,7 @@ void prefer_syncfs() {
 
 // A crash can lose WAL that a standby has, so only one start may skip the election.
 void use_up_upgrade_resume() {
-    if (unlink(upgrade_resume_file) == 0 ? !sync_path(".", O_RDONLY) : errno != ENOENT)
+    if (unlink(upgrade_resume_file) == 0 ? !sync_and_close(open(".", O_RDONLY)) : errno != ENOENT)
         ereport(FATAL, (errcode_for_file_access(), errmsg("could not remove file \"%s\": %m", upgrade_resume_file)));
 }
 
