@@ -18,6 +18,7 @@
 #include "shared/guc.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
+#include "shared/timeline_files.hpp"
 #include "shared/wake_sources.hpp"
 #include "shared/watermark.hpp"
 #include "startup_process.hpp"
@@ -53,12 +54,6 @@ constexpr Duration patience_with_clients = std::chrono::seconds(1); // a session
 constexpr std::uint32_t placeholders_max = 100000;
 
 std::string failed(const std::string &what) { return what + ": " + std::strerror(errno); }
-
-std::string history_path(std::uint32_t timeline) {
-    char name[MAXPGPATH];
-    TLHistoryFilePath(name, static_cast<TimeLineID>(timeline));
-    return name;
-}
 
 std::string create_empty(const std::string &path, int flags) {
     const int fd = open(path.c_str(), O_WRONLY | O_CREAT | flags, pg_file_create_mode);

@@ -11,10 +11,10 @@
 #include "shared/health.hpp"
 #include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
+#include "shared/timeline_files.hpp"
 #include "startup_process.hpp"
 
 extern "C" {
-#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 }
@@ -23,27 +23,6 @@ extern "C" {
 
 namespace pg_ha {
 
-namespace {
-
-// Has no destructor, so that an error of PostgreSQL may jump over it.
-struct HistoryCopy {
-    int count;
-    TimelineEnd entries[history_entries_max];
-};
-
-// Copies the newest part of a timeline's history. PostgreSQL lists the newest entry first.
-void copy_history(TimeLineID timeline, HistoryCopy *copy) {
-    List *history = readTimeLineHistory(timeline);
-    copy->count = std::min(list_length(history), static_cast<int>(history_entries_max));
-    for (int i = 0; i < copy->count; i++) {
-        const auto *entry = static_cast<const TimeLineHistoryEntry *>(list_nth(history, i));
-        copy->entries[i] = {static_cast<Timeline>(entry->tli), static_cast<Lsn>(entry->end)};
-    }
-    list_free_deep(history);
-}
-
-} // namespace
-
 History HistoryCache::current() {
     if (RecoveryInProgress())
         return {};
@@ -51,11 +30,9 @@ History HistoryCache::current() {
     (void)GetFlushRecPtr(&timeline);
     if (static_cast<Timeline>(timeline) == timeline_)
         return history_;
-    HistoryCopy copy = {};
-    guarded([timeline, &copy] { copy_history(timeline, &copy); });
-    history_.assign(copy.entries, copy.entries + copy.count);
-    std::reverse(history_.begin(), history_.end());
-    history_.back().end = Lsn::none;
+    history_ = history_of(static_cast<Timeline>(timeline));
+    if (history_.size() > history_entries_max) // a heartbeat carries only the newest part
+        history_.erase(history_.begin(), history_.end() - static_cast<std::ptrdiff_t>(history_entries_max));
     timeline_ = static_cast<Timeline>(timeline);
     return history_;
 }

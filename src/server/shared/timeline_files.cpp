@@ -60,12 +60,6 @@ bool says_otherwise(const List *whole, const List *part) {
     return skipped < 0;
 }
 
-std::string path_of(TimeLineID timeline) {
-    char path[MAXPGPATH];
-    TLHistoryFilePath(path, timeline);
-    return path;
-}
-
 // The history file of this timeline, by that of a later one; empty if it is none of its ancestors.  To the byte, as an archive may
 // have it already: PostgreSQL puts an empty line before each entry but the first.
 std::string history_before(const std::string &whole, TimeLineID timeline) {
@@ -117,6 +111,12 @@ bool scan_histories(TimeLineID *newest_real, TimeLineID *newest) {
 }
 
 } // namespace
+
+std::string history_path(std::uint32_t timeline) {
+    char path[MAXPGPATH];
+    TLHistoryFilePath(path, timeline);
+    return path;
+}
 
 Timeline newest_timeline() {
     TimeLineID newest_real, newest;
@@ -198,27 +198,26 @@ History history_of(Timeline timeline) {
         const auto *entry = static_cast<const TimeLineHistoryEntry *>(list_nth(entries, i));
         history.push_back({static_cast<Timeline>(entry->tli), i == 0 ? Lsn::none : static_cast<Lsn>(entry->end)});
     }
+    guarded([entries] { list_free_deep(entries); });
     return history;
 }
 
 int complete_histories() {
-    TimeLineID newest, unused;
-    if (!scan_histories(&newest, &unused))
-        throw std::runtime_error(std::string("could not open pg_wal: ") + std::strerror(errno));
+    const TimeLineID newest = raw(newest_timeline());
     if (newest <= 1)
         return 0;
-    const Fd newest_file(open(path_of(newest).c_str(), O_RDONLY));
+    const Fd newest_file(open(history_path(newest).c_str(), O_RDONLY));
     if (newest_file.get() < 0)
-        fail("open", path_of(newest));
-    const std::string whole = read_up_to(newest_file.get(), history_bytes_max, path_of(newest));
+        fail("open", history_path(newest));
+    const std::string whole = read_up_to(newest_file.get(), history_bytes_max, history_path(newest));
     int made = 0;
     // Downwards, so that recovery, which counts upwards, finds none of the new timelines or all of them.
     for (TimeLineID timeline = newest - 1; timeline >= 2 && newest - timeline <= histories_max; timeline--) {
-        if (access(path_of(timeline).c_str(), F_OK) == 0)
+        if (access(history_path(timeline).c_str(), F_OK) == 0)
             continue;
-        const Fd file(create_durably(path_of(timeline), history_before(whole, timeline)));
+        const Fd file(create_durably(history_path(timeline), history_before(whole, timeline)));
         if (file.get() < 0 || fchmod(file.get(), pg_file_create_mode) != 0) // backups may be the group's (initdb -g)
-            fail("create", path_of(timeline));
+            fail("create", history_path(timeline));
         made++;
     }
     return made;
@@ -226,17 +225,17 @@ int complete_histories() {
 
 void fill_placeholder(std::uint32_t number, std::uint32_t after) {
     // A restored server has only the histories that its recovery has fetched.
-    if (access(path_of(after).c_str(), F_OK) != 0)
+    if (access(history_path(after).c_str(), F_OK) != 0)
         complete_histories();
     struct stat there;
-    if (stat(path_of(number).c_str(), &there) == 0 && there.st_size > 0)
+    if (stat(history_path(number).c_str(), &there) == 0 && there.st_size > 0)
         return;
-    const Fd file(open(path_of(after).c_str(), O_RDONLY));
+    const Fd file(open(history_path(after).c_str(), O_RDONLY));
     if (file.get() < 0)
-        fail("open", path_of(after));
-    const Fd filled(create_durably(path_of(number), read_up_to(file.get(), history_bytes_max, path_of(after))));
+        fail("open", history_path(after));
+    const Fd filled(create_durably(history_path(number), read_up_to(file.get(), history_bytes_max, history_path(after))));
     if (filled.get() < 0 || fchmod(filled.get(), pg_file_create_mode) != 0)
-        fail("create", path_of(number));
+        fail("create", history_path(number));
 }
 
 } // namespace pg_ha

@@ -21,6 +21,7 @@ const char *remove_foreign_histories();
 // std::runtime_error says if it can't; calls nothing of PostgreSQL that raises.
 int complete_histories();
 
+std::string history_path(std::uint32_t timeline);
 std::uint64_t first_segment_in_directory(); // in pg_wal; 0: there is none
 
 // What lies before and in this timeline: oldest first, the last one growing.  Throws BackendError.
