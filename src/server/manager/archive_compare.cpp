@@ -89,7 +89,7 @@ ArchivedCopy compare_with_archive(const std::string &name) {
     take_answer();
     if (const auto known = answers.find(name); known != answers.end())
         return known->second;
-    if (restore_command_configured() == nullptr || restore_command_configured()[0] == '\0')
+    if (!has_restore_command())
         return ArchivedCopy::unasked;
     if (running == 0)
         ask(name);

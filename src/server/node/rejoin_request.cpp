@@ -3,6 +3,7 @@
 // The node worker's part of a rejoin: the request, when to try again, and the report.
 #include "driver/conninfo_value.hpp"
 #include "driver/rejoin_journal.hpp"
+#include "os/descriptor.hpp"
 
 #include "node_worker.hpp"
 #include "rejoin_turn.hpp"
@@ -56,11 +57,6 @@ std::string conninfo_of(const Endpoint &postgres) {
     return std::string(guc_replication_conninfo) + " host=" + hosts + " port=" + std::to_string(postgres.port);
 }
 
-std::string directory_of_programs() {
-    const std::string path = my_exec_path;
-    return path.substr(0, path.rfind('/'));
-}
-
 // When the next attempt may be made: right away, or some time after one that was given up by this server.
 Duration rejoin_pause(bool clone, Term term) {
     const RejoinJournal last = read_rejoin_journal(state_directory());
@@ -88,7 +84,7 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     journal.postmaster_started = PgStartTime;
     journal.data_directory = DataDir;
     journal.config_file = ConfigFileName;
-    journal.program_directory = directory_of_programs();
+    journal.program_directory = parent_of(my_exec_path);
     journal.system_identifier = GetSystemIdentifier();
     journal.clone = clone;
     // A re-clone clears data_damaged, so an incremental copy must not carry the damaged pages over.

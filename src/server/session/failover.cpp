@@ -33,8 +33,7 @@ void require_this_server(const Snapshot *snapshot, const char *target) {
                         strcmp(member->kind, "data") == 0
                             ? errhint("Call it on \"%s\": host %s, port %d.", target, member->postgres_host, member->postgres_port)
                             : errhint("\"%s\" is a witness and has no data.", target)));
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("no member of the cluster is called \"%s\"", target),
-                    errhint("SELECT name FROM ha_members lists them.")));
+    require_member(snapshot, target); // raises
 }
 
 void require_standby(const char *target) {

@@ -88,10 +88,7 @@ void hear(uint32 request, Reply *reply) {
 
 } // namespace
 
-void pause_briefly() {
-    doze();
-    CHECK_FOR_INTERRUPTS();
-}
+void pause_briefly() { sleep_on_latch(poll_ms); }
 
 Snapshot *look_at_snapshot() {
     Snapshot *snapshot = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));

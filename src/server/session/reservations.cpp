@@ -12,11 +12,11 @@
 #include "shared/guc.hpp"
 #include "shared/refusal.hpp"
 #include "shared/wake_sources.hpp"
+#include "wal_notes.hpp"
 
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "access/xloginsert.h"
 #include "access/xlogrecovery.h"
 #include "catalog/pg_control.h"
 #include "common/file_perm.h"
@@ -145,11 +145,7 @@ struct ReservationBytes {
 XLogRecPtr log_reservation(const ReservationRecord &record) {
     ReservationBytes bytes;
     routing::encode_fields(bytes, record);
-    const XLogRecPtr own_wal_end = XactLastRecEnd;
-    XLogBeginInsert();
-    XLogRegisterData(bytes.data, static_cast<int>(bytes.size));
-    const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
-    XactLastRecEnd = own_wal_end;
+    const XLogRecPtr end = write_note({bytes.data, bytes.size});
     XLogSetAsyncXactLSN(end);
     if (!postmaster_stops() || !record.table_locks.empty())
         return end;

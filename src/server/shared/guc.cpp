@@ -125,22 +125,17 @@ template <class Check> bool passes(const Check &check) {
     return passed;
 }
 
-bool node_name_fits(const char *name) {
-    return passes([name] { return valid_node_name(name); });
-}
-
-bool check_node_name(char **value, void **, GucSource) {
-    if ((*value)[0] == '\0' || node_name_fits(*value))
+bool check_zone(char **value, void **, GucSource) {
+    if ((*value)[0] == '\0' || passes([value] { return valid_node_name(*value); }))
         return true;
-    GUC_check_errdetail("The node name is used in synchronous_standby_names and in file names.");
     GUC_check_errhint("Use 1 to 63 of a-z, 0-9, _ and -, starting with a letter or digit.");
     return false;
 }
 
-bool check_zone(char **value, void **, GucSource) {
-    if ((*value)[0] == '\0' || node_name_fits(*value))
+bool check_node_name(char **value, void **extra, GucSource source) {
+    if (check_zone(value, extra, source))
         return true;
-    GUC_check_errhint("Use 1 to 63 of a-z, 0-9, _ and -, starting with a letter or digit.");
+    GUC_check_errdetail("The node name is used in synchronous_standby_names and in file names.");
     return false;
 }
 

@@ -3,6 +3,7 @@
 
 #include "core/planted.hpp"
 #include "member/two_phase_files.hpp"
+#include "os/descriptor.hpp"
 #include "shared/entry.hpp"
 
 extern "C" {
@@ -26,10 +27,7 @@ template <class Removal> void remove_two_phase_files(const Removal &removal) {
 } // namespace
 
 void two_phase_before_recovery() {
-    remove_two_phase_files([] {
-        const std::string postgres = my_exec_path;
-        prune_two_phase_files(postgres.substr(0, postgres.rfind('/')), DataDir);
-    });
+    remove_two_phase_files([] { prune_two_phase_files(parent_of(my_exec_path), DataDir); });
 }
 
 // PostgreSQL has loaded each file that precedes the checkpoint's next ID, and only those.

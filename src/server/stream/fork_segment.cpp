@@ -26,7 +26,6 @@ extern "C" {
 }
 
 #include <fcntl.h>
-#include <sys/stat.h>
 #include <cerrno>
 #include <unistd.h>
 
@@ -36,11 +35,6 @@ namespace {
 
 constexpr int chunk = 1 << 20;
 constexpr const char *temporary = XLOGDIR "/xlogtemp.pg_ha"; // after a crash, startup removes what has such a name
-
-bool exists(const char *path) {
-    struct stat status;
-    return stat(path, &status) == 0;
-}
 
 [[noreturn]] void give_up(const char *doing, const char *path) {
     const int error = errno != 0 ? errno : ENOSPC; // a short write
@@ -105,13 +99,13 @@ bool begins_within(const TimeLineHistoryEntry *entry, XLogRecPtr segment_start) 
 void make_segment(const List *history, const TimeLineHistoryEntry *newest, XLogSegNo segment, XLogRecPtr segment_start) {
     char path[MAXPGPATH];
     XLogFilePath(path, newest->tli, segment, wal_segment_size);
-    if (exists(path))
+    if (access(path, F_OK) == 0)
         return;
     for (int i = 1; i < list_length(history); i++) {
         const auto *older = static_cast<const TimeLineHistoryEntry *>(list_nth(history, i));
         char source[MAXPGPATH];
         XLogFilePath(source, older->tli, segment, wal_segment_size);
-        if (!exists(source))
+        if (access(source, F_OK) != 0)
             continue;
         copy_up_to(source, static_cast<int>(newest->begin - segment_start));
         (void)durable_rename(temporary, path, ERROR);
