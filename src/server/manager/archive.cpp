@@ -42,6 +42,7 @@ extern "C" {
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "postmaster/pgarch.h"
 }
 
 #include <algorithm>
@@ -110,7 +111,7 @@ void believe(std::vector<Segment> &segments, Lsn archived) {
             mark_done(segment);
         }
     if (any)
-        wake_archiver(); // it may be waiting before it tries such a file again
+        PgArchWakeup(); // only sets a latch; it may be waiting before it tries such a file again
 }
 
 void forget(const char *slot) {
@@ -224,7 +225,7 @@ void look_at_history(const Failing &failing) {
     if (copy != ArchivedCopy::same && !(partial && copy == ArchivedCopy::different))
         return;
     guarded([&failing] { XLogArchiveForceDone(failing.name); });
-    wake_archiver();
+    PgArchWakeup();
 }
 
 // Of earlier primaries.  What this server has written itself nobody else can have archived.
@@ -242,7 +243,7 @@ void pass_over_refused(std::vector<Segment> &segments, Timeline current, Archive
         if (segment.ready && failing.count > failures_before && segment.name == failing.name) {
             mark_neither(segment);
             put_aside.insert(segment.name);
-            wake_archiver();
+            PgArchWakeup();
         }
         if (segment.ready)
             continue;

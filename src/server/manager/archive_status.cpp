@@ -11,7 +11,6 @@ extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
-#include "postmaster/pgarch.h"
 #include "storage/fd.h"
 }
 
@@ -118,9 +117,5 @@ void mark_neither(Segment &segment) {
 void make_marks_durable() {
     guarded([] { fsync_fname(status_directory, true); });
 }
-
-void wake_archiver() {
-    PgArchWakeup();
-} // sets a latch, nothing else
 
 } // namespace pg_ha

@@ -31,6 +31,5 @@ void mark_done_before(Timeline current); // each segment of an earlier timeline,
 void mark_ready(Segment &segment);
 void mark_neither(Segment &segment); // the archiver goes on with the next
 void make_marks_durable();
-void wake_archiver();
 
 } // namespace pg_ha

@@ -14,8 +14,6 @@
 //
 // It must not exit on an error: a failed write is tried again.  It is plain C in C++: no object with
 // a destructor lives across a call that may raise.
-#include "manager_worker.hpp"
-
 #include "archive_watch.hpp"
 #include "config/config.hpp"
 #include "shared/backup_state.hpp"
@@ -211,6 +209,8 @@ void leave(int, Datum) {
 } // namespace
 
 } // namespace pg_ha
+
+extern "C" PGDLLEXPORT void pg_ha_manager_main(Datum);
 
 void pg_ha_manager_main(Datum) {
     using namespace pg_ha;

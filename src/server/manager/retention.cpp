@@ -307,16 +307,11 @@ void pass(Work &work) {
     work.alarm = alarm;
 }
 
-Work &work_of_this_process() {
-    static Work work;
-    return work;
-}
-
 } // namespace
 
 long keep_slots() {
     Failure failure = run_cpp([] {
-        Work &work = work_of_this_process();
+        static Work work;
         const uint64 now = boot_now_ns();
         const bool standby = RecoveryInProgress();
         const uint32 changes = pg_atomic_read_u32(&shared->slot_exchange.changes);
@@ -326,9 +321,9 @@ long keep_slots() {
             return;
         work.due = now + pass_every_ns;
         if (!work.memory)
-            guarded([&work] { work.memory = AllocSetContextCreate(TopMemoryContext, "pg_ha slots", ALLOCSET_DEFAULT_SIZES); });
+            guarded([] { work.memory = AllocSetContextCreate(TopMemoryContext, "pg_ha slots", ALLOCSET_DEFAULT_SIZES); });
         MemoryContext before = MemoryContextSwitchTo(work.memory);
-        const Failure inner = run_cpp([&work] { pass(work); });
+        const Failure inner = run_cpp([] { pass(work); });
         MemoryContextSwitchTo(before);
         MemoryContextReset(work.memory);
         if (inner.failed && work.failure != inner.text) // once per cause

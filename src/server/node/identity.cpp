@@ -33,8 +33,6 @@ using std::chrono::milliseconds;
 
 namespace {
 
-std::vector<std::string> listen_addresses() { return split_list(guc_listen_addresses); }
-
 DurableState fresh_state() {
     DurableState state;
     state.self = static_cast<NodeId>(strong_random());
@@ -119,7 +117,7 @@ void note_witness_certificate(const Runtime &runtime, const std::vector<Member> 
 NetOptions make_net_options(const Credentials &credentials, const Settings &settings, NodeId self) {
     NetOptions options;
     options.credentials = credentials;
-    options.listen_addresses = listen_addresses();
+    options.listen_addresses = split_list(guc_listen_addresses);
     options.port = static_cast<std::uint16_t>(guc_port);
     options.seeds = parse_peers(guc_peers, 7432).value_or(std::vector<Endpoint>{});
     std::erase(options.seeds, settings.peer); // the same list may be used on every server

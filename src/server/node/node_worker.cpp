@@ -334,7 +334,9 @@ void NodeWorker::write_status() {
                 member.report.reason = "its address answers, but " + refusal;
                 member.reason_codes += member.reason_codes.empty() ? "link_refused" : ",link_refused";
             }
-        look_for_rejoins(somebody_is_away(status));
+        // A manager worker that has nothing else to do is woken when there are rejoins to look for.
+        if (const uint32 away = somebody_is_away(status); pg_atomic_exchange_u32(&shared->members_away, away) != away)
+            wake_latch(shared->manager_latch);
         hurry_checkpoints(status);
         raise_alarm(status.alarm);
         for (const RemovalPlan::Notice &notice : remove_lost_members(*driver(), status, now))
@@ -362,13 +364,6 @@ void NodeWorker::write_status() {
     announce_snapshot();
     if (driver())
         tell_changes(now); // hooks look at the snapshot
-}
-
-// A manager worker that has nothing else to do is woken when there is something to look for.
-void NodeWorker::look_for_rejoins(bool away) {
-    if (pg_atomic_exchange_u32(&shared->members_away, away) == (away ? 1u : 0u))
-        return;
-    wake_latch(shared->manager_latch);
 }
 
 void NodeWorker::reload() {

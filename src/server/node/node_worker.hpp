@@ -58,7 +58,6 @@ private:
     void keep_network_current();
     bool must_skip_shutdown_checkpoint();
     void shut_down(bool clean);
-    void look_for_rejoins(bool away);
     void hand_over_if_useless();
     void stop_at_once_if_lonely();
     bool must_not_demote();

@@ -235,8 +235,6 @@ const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     return stop_streams_and_hand_over(target, successor);
 }
 
-Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }
-
 Datum set_paused(bool paused) {
     require_primary(require_membership());
     const Reply reply = ask_node_worker(mailbox::Pause{paused});
@@ -244,7 +242,7 @@ Datum set_paused(bool paused) {
     wait_until(
         reply, paused ? "the pause" : "the end of the pause",
         [](const pg_ha::Snapshot *s, const void *wanted) { return s->paused == *static_cast<const bool *>(wanted) && s->configuration_in_force; }, &paused);
-    return said(paused ? "elections are paused" : "elections go on");
+    return CStringGetTextDatum(paused ? "elections are paused" : "elections go on");
 }
 
 } // namespace
@@ -275,7 +273,7 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
     require_election_of(target, after);
     require_promotion(after);
     delay_restart_for_answer();
-    PG_RETURN_DATUM(said(psprintf("handed over in term %u: this server becomes a standby", before->term)));
+    PG_RETURN_TEXT_P(cstring_to_text(psprintf("handed over in term %u: this server becomes a standby", before->term)));
 }
 
 Datum ha_request_switchover(PG_FUNCTION_ARGS) {
@@ -293,7 +291,7 @@ Datum ha_request_switchover(PG_FUNCTION_ARGS) {
         require_primary(before);
     report_lost_slots(before->slots_at_risk);
     refuse_if_told(ask_node_worker(mailbox::RelayedSwitchover{target, guc_end_lock_holders}), "cannot switch over");
-    PG_RETURN_DATUM(said(psprintf("%s has begun to switch over", before->primary_name)));
+    PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s has begun to switch over", before->primary_name)));
 }
 
 Datum ha_switchover_check(PG_FUNCTION_ARGS) {
@@ -332,5 +330,5 @@ Datum ha_remove_member(PG_FUNCTION_ARGS) {
             return (!now || now->id != member->id) && s->configuration_in_force;
         },
         gone);
-    PG_RETURN_DATUM(said(psprintf("%s is no member any more", name)));
+    PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s is no member any more", name)));
 }
