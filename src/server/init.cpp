@@ -161,7 +161,7 @@ void _PG_init(void) {
     sync_rule_install();
     restore_command_install();
     failover_slots_install();
-    config::install();
+    config::prepare_fallback();
     backup::install();
     readiness::install();
     own_certificate_install();

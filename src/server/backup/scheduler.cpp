@@ -337,15 +337,13 @@ void step_scheduler(Which which, std::unique_ptr<Scheduler> &scheduler, const Sc
         backup_state->status(which).write(empty_backup_status(false));
 }
 
-void step_or_throw() {
-    step_scheduler(Which::first, first_scheduler, second_scheduler.get());
-    step_scheduler(Which::second, second_scheduler, first_scheduler.get());
-}
-
 // An error must not end the worker, which also keeps the configuration.
 void step() {
     static std::string logged;
-    const Failure failure = run_cpp(step_or_throw);
+    const Failure failure = run_cpp([] {
+        step_scheduler(Which::first, first_scheduler, second_scheduler.get());
+        step_scheduler(Which::second, second_scheduler, first_scheduler.get());
+    });
     if (!failure.failed)
         return;
     guarded([] { AbortCurrentTransaction(); });

@@ -11,7 +11,7 @@ namespace pg_ha::config {
 // From _PG_init, in this order. If install_in_trial() returns true, this is a trial start and needs no more of pg_ha.
 void define_setting();
 bool install_in_trial();
-void install();
+void prepare_fallback(); // if this start fails, the settings of the last good start are restored
 
 // For hooks.cpp.
 void request_state();

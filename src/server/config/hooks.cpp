@@ -76,8 +76,6 @@ void define_setting() {
                                GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_AUTO_FILE, nullptr, nullptr, nullptr);
 }
 
-void install() { prepare_fallback(); }
-
 void request_state() { RequestAddinShmemSpace(MAXALIGN(sizeof(ConfigState))); }
 
 void create_state() {

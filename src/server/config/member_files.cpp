@@ -3,6 +3,7 @@
 
 #include "alter_system.hpp"
 #include "blocks.hpp"
+#include "config.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/strings.hpp"
@@ -15,7 +16,6 @@
 extern "C" {
 #include "common/file_perm.h"
 #include "miscadmin.h"
-#include "nodes/makefuncs.h"
 #include "storage/ipc.h"
 }
 

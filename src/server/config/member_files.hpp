@@ -34,8 +34,6 @@ void rehearse_writing(const Content &content);
 // How the files differ from `version`, or what overrides it; empty: nothing does.
 std::string find_drift(const Version &version);
 
-// In the postmaster, at its start. If this start fails, the settings of the last good start are restored.
-void prepare_fallback();
 // In the config worker, which proves that this start has succeeded. The caller holds the FilesLock.
 void update_fallback();
 

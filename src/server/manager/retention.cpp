@@ -310,7 +310,7 @@ void pass(Work &work) {
 } // namespace
 
 long keep_slots() {
-    Failure failure = run_cpp([] {
+    (void)run_cpp([] { // out of memory: at the next pass
         static Work work;
         const uint64 now = boot_now_ns();
         const bool standby = RecoveryInProgress();
@@ -330,7 +330,6 @@ long keep_slots() {
             ereport(LOG, (errmsg("pg_ha: cannot keep slots for the other members: %s", inner.text)));
         work.failure = inner.failed ? inner.text : "";
     });
-    (void)failure; // out of memory: at the next pass
     return static_cast<long>(pass_every_ns / UINT64CONST(1000000));
 }
 

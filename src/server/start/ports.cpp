@@ -27,14 +27,13 @@ int option_of(int fd, int option) {
 
 // PostgreSQL keeps the list of its sockets to itself, and the postmaster listens nowhere else.
 void close_ports() {
-    const Failure failure = run_cpp([] {
+    (void)run_cpp([] { // if it fails, clients wait, as they would without this
         for (const auto &entry : std::filesystem::directory_iterator("/proc/self/fd")) {
             const int fd = std::atoi(entry.path().filename().c_str()), domain = option_of(fd, SO_DOMAIN);
             if (option_of(fd, SO_ACCEPTCONN) != 0 && (domain == AF_INET || domain == AF_INET6))
                 closed.push_back(fd);
         }
     });
-    (void)failure; // clients wait, as they would without this
     for (const int fd : closed) {
         // The postmaster may still be about to accept a connection that it has seen, and would wait for the next one.
         fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
