@@ -229,24 +229,16 @@ void keep_sync_setting(const AlterSystemStmt *statement) {
     }
 }
 
+bool has_kind(const Node *statement, TransactionStmtKind kind) {
+    return IsA(statement, TransactionStmt) && reinterpret_cast<const TransactionStmt *>(statement)->kind == kind;
+}
+
+bool commits_prepared(const Node *statement) { return has_kind(statement, TRANS_STMT_COMMIT_PREPARED); }
+
 // COMMIT PREPARED or ROLLBACK PREPARED; their own transaction has no xid.
-bool finishes_prepared(const Node *statement) {
-    if (!IsA(statement, TransactionStmt))
-        return false;
-    TransactionStmtKind kind = reinterpret_cast<const TransactionStmt *>(statement)->kind;
-    return kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED;
-}
+bool finishes_prepared(const Node *statement) { return commits_prepared(statement) || has_kind(statement, TRANS_STMT_ROLLBACK_PREPARED); }
 
-bool commits_prepared(const Node *statement) {
-    return reinterpret_cast<const TransactionStmt *>(statement)->kind == TRANS_STMT_COMMIT_PREPARED;
-}
-
-bool begins_block(const Node *statement) {
-    if (!IsA(statement, TransactionStmt))
-        return false;
-    TransactionStmtKind kind = reinterpret_cast<const TransactionStmt *>(statement)->kind;
-    return kind == TRANS_STMT_BEGIN || kind == TRANS_STMT_START;
-}
+bool begins_block(const Node *statement) { return has_kind(statement, TRANS_STMT_BEGIN) || has_kind(statement, TRANS_STMT_START); }
 
 // ACCESS SHARE is the lock of any SELECT, and pg_dump takes it.
 bool excludes_others(const Node *statement) {
