@@ -7,7 +7,6 @@
 #include "admission.hpp"
 #include "lines.hpp"
 #include "logins.hpp"
-#include "member_files.hpp"
 #include "peers.hpp"
 #include "preload.hpp"
 #include "rules.hpp"
@@ -21,7 +20,6 @@ extern "C" {
 #include "libpq/auth.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "tcop/utility.h"
 #include "utils/acl.h"
 }
 

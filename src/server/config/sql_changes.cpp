@@ -17,7 +17,6 @@ extern "C" {
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "replication/syncrep.h"
-#include "tcop/utility.h"
 #include "utils/builtins.h"
 
 PGDLLEXPORT Datum ha_set(PG_FUNCTION_ARGS);

@@ -42,7 +42,6 @@ extern "C" {
 #include "replication/syncrep.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
-#include "utils/memutils.h"
 }
 
 #include <algorithm>

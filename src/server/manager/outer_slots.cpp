@@ -32,7 +32,6 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "replication/slot.h"
-#include "storage/lwlock.h"
 #include "storage/spin.h"
 #include "utils/builtins.h"
 }

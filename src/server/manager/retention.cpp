@@ -13,7 +13,6 @@
 #include "retention.hpp"
 
 #include "archive.hpp"
-#include "archive_status.hpp"
 #include "shared/backend.hpp"
 #include "shared/compat.hpp"
 #include "core/message.hpp"
@@ -31,7 +30,6 @@ extern "C" {
 #include "access/xlogrecovery.h"
 #include "replication/slot.h"
 #include "replication/walreceiver.h"
-#include "storage/fd.h"
 #include "storage/lwlock.h"
 #include "storage/spin.h"
 #include "utils/memutils.h"

@@ -14,7 +14,6 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <csignal>
 #include <utility>
 
 namespace pg_ha {

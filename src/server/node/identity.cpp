@@ -18,10 +18,7 @@
 extern "C" {
 #include "access/xlog.h"
 #include "miscadmin.h"
-#include "access/twophase.h"
 #include "postmaster/postmaster.h"
-#include "replication/walsender.h"
-#include "storage/lock.h"
 }
 
 #include <algorithm>

@@ -13,7 +13,6 @@
 
 #include "local_state.hpp"
 #include "process.hpp"
-#include "shared/backend.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/restore_command.hpp"
@@ -26,7 +25,6 @@
 extern "C" {
 #include "postgres.h"
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"

@@ -7,7 +7,6 @@
 #include "shared/shmem.hpp"
 
 #include <algorithm>
-#include <cerrno>
 #include <fcntl.h>
 #include <memory>
 #include <sys/wait.h>

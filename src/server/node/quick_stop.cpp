@@ -10,13 +10,11 @@
 #include "archiver.hpp"
 #include "core/clean_stop.hpp"
 #include "shared/backend.hpp"
-#include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
 #include "shared/wal_files.hpp"
 
 extern "C" {
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
 #include "storage/lwlock.h"

@@ -4,7 +4,6 @@
 
 #include "authorizations.hpp"
 #include "driver/outside.hpp"
-#include "shared/backend.hpp"
 #include "shared/control_file.hpp"
 #include "shared/damage.hpp"
 #include "shared/guc.hpp"
@@ -18,8 +17,6 @@ extern "C" {
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 }
-
-#include <algorithm>
 
 namespace pg_ha {
 

@@ -4,7 +4,6 @@
 // The WAL position is read by local_state.cpp.
 #pragma once
 
-#include "core/event.hpp"
 #include "probes/prober.hpp"
 
 namespace pg_ha {

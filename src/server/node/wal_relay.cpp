@@ -5,12 +5,10 @@
 #include "control.hpp"
 
 #include "shared/wal_files.hpp"
-#include "shared/watermark.hpp"
 #include "local_state.hpp"
 
 extern "C" {
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
 }
 
 #include <algorithm>

@@ -33,7 +33,6 @@
 
 extern "C" {
 #include "replication/walsender.h"
-#include "storage/ipc.h"
 #include "storage/pmsignal.h"
 #include "utils/timeout.h"
 #include "utils/wait_event.h"

@@ -16,7 +16,6 @@ extern "C" {
 #include "storage/checksum.h"
 }
 
-#include <algorithm>
 #include <optional>
 
 namespace pg_ha {

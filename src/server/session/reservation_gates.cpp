@@ -19,7 +19,6 @@ extern "C" {
 #include "access/parallel.h"
 #include "access/transam.h"
 #include "access/xlog.h"
-#include "catalog/objectaccess.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "executor/executor.h"
@@ -32,7 +31,6 @@ extern "C" {
 }
 
 #include <csignal>
-#include <utility>
 
 namespace pg_ha {
 

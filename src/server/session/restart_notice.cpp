@@ -13,7 +13,6 @@ extern "C" {
 }
 
 #include <unistd.h>
-#include <utility>
 
 namespace pg_ha {
 

@@ -4,7 +4,6 @@
 #include "sequence_copies.hpp"
 
 #include "shared/compat.hpp"
-#include "shared/compat_buffers.hpp"
 
 extern "C" {
 #include "access/heapam.h"

@@ -40,7 +40,6 @@ extern "C" {
 #include "access/parallel.h"
 #include "access/transam.h"
 #include "access/xlog.h"
-#include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_largeobject_d.h"

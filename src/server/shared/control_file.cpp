@@ -15,8 +15,6 @@ extern "C" {
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "postmaster/bgwriter.h"
-#include "storage/buf_internals.h"
-#include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 }

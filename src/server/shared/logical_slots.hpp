@@ -6,7 +6,6 @@
 #include "compat.hpp"
 #include "shmem.hpp"
 
-#include <string>
 #include <string_view>
 
 namespace pg_ha {

@@ -23,7 +23,6 @@ extern "C" {
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
 #include "common/archive.h"
-#include "utils/guc.h"
 #include "utils/guc_tables.h"
 }
 

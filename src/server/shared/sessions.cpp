@@ -5,7 +5,6 @@
 
 extern "C" {
 #include "miscadmin.h"
-#include "storage/ipc.h"
 #include "storage/shmem.h"
 #include "utils/timestamp.h"
 }
@@ -13,7 +12,6 @@ extern "C" {
 #include <linux/futex.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-#include <utility>
 
 namespace pg_ha {
 

@@ -15,7 +15,6 @@ extern "C" {
 #include "replication/slot.h"
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
-#include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 #include "utils/wait_event.h"

@@ -5,7 +5,6 @@
 #include "os/descriptor.hpp"
 #include "os/signals_blocked.hpp"
 #include "shared/entry.hpp"
-#include "shared/shmem.hpp"
 #include "shared/wal_files.hpp"
 
 extern "C" {

@@ -12,8 +12,6 @@
 #include "os/descriptor.hpp"
 #include "member/flush.hpp"
 #include "member/upgrade_marks.hpp"
-#include "os/files.hpp"
-#include "os/room.hpp"
 #include "driver/state_file.hpp"
 #include "core/planted.hpp"
 #include "net/runtime.hpp"
@@ -47,7 +45,6 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include <algorithm>
 #include <cerrno>
 #include <fcntl.h>
 #include <unistd.h>

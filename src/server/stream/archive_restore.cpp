@@ -27,7 +27,6 @@ extern "C" {
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
-#include "storage/fd.h"
 #include "storage/lwlock.h"
 #include "utils/wait_event.h"
 }

@@ -30,14 +30,12 @@ extern "C" {
 #include "replication/slot.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
-#include "storage/lwlock.h"
 #include "storage/spin.h"
 #include "utils/fmgroids.h"
 #include "utils/wait_event.h"
 }
 
 #include <algorithm>
-#include <csignal>
 #include <cstring>
 #include <stdexcept>
 

@@ -56,7 +56,6 @@ extern XLogRecPtr WalRcvIdentifySystemLsn __attribute__((weak)); // only newer m
 #undef walrcv_receive
 #undef walrcv_send
 
-#include <cstdio>
 #include <cstring>
 
 namespace pg_ha {

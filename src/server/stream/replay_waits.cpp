@@ -14,7 +14,6 @@
 #include "shared/shmem.hpp"
 
 extern "C" {
-#include "access/twophase.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
@@ -24,9 +23,7 @@ extern "C" {
 #include "common/relpath.h"
 #include "miscadmin.h"
 #include "postmaster/startup.h"
-#include "replication/walsender.h"
 #include "storage/fd.h"
-#include "storage/lock.h"
 #include "storage/pmsignal.h"
 #include "utils/wait_event.h"
 }

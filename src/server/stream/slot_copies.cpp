@@ -25,7 +25,6 @@
 #include "shared/timeline_files.hpp"
 
 extern "C" {
-#include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
 #include "catalog/pg_database.h"
 #include "common/file_perm.h"

@@ -9,7 +9,6 @@ extern "C" {
 }
 
 #include <array>
-#include <utility>
 
 namespace pg_ha {
 

@@ -5,7 +5,6 @@
 #include "routed/internals/expression_steps.hpp"
 
 extern "C" {
-#include "executor/executor.h"
 #include "storage/procsignal.h"
 #include "utils/builtins.h"
 }

@@ -13,7 +13,6 @@
 #include "shared/drain.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
-#include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 #include "status_stream.hpp"
 

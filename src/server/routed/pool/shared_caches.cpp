@@ -18,7 +18,6 @@ extern "C" {
 #include "storage/bufmgr.h"
 #include "storage/sinval.h"
 #include "utils/array.h"
-#include "utils/builtins.h"
 #include "utils/inval.h"
 }
 

@@ -10,7 +10,6 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "commands/proclang.h"
 #include "executor/executor.h"
-#include "utils/builtins.h"
 }
 
 namespace pg_ha {

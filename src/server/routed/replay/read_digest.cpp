@@ -11,7 +11,6 @@ extern "C" {
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "common/hashfn.h"
-#include "executor/executor.h"
 #include "nodes/nodeFuncs.h"
 #include "miscadmin.h"
 #include "utils/datum.h"

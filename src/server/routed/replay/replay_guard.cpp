@@ -12,7 +12,6 @@
 #include "routed/state/sequence_values.hpp"
 #include "routing/decisions.hpp"
 #include "session/statements.hpp"
-#include "shared/guc.hpp"
 
 namespace pg_ha {
 

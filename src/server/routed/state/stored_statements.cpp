@@ -11,7 +11,6 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <span>
 
 namespace pg_ha {
 

@@ -19,9 +19,7 @@
 
 extern "C" {
 #include "tcop/pquery.h"
-#include "access/parallel.h"
 #include "storage/lmgr.h"
-#include "utils/portal.h"
 #include "utils/snapmgr.h"
 }
 
