@@ -44,21 +44,8 @@ int read_page_of_history(XLogReaderState *reader, XLogRecPtr page, int, XLogRecP
     return -1;
 }
 
-} // namespace
-
-bool read_wal_file(WalPosition at, void *into, size_t size) {
-    XLogSegNo segment = 0;
-    XLByteToSeg(at.lsn, segment, wal_segment_size);
-    char path[MAXPGPATH];
-    XLogFilePath(path, at.timeline, segment, wal_segment_size);
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    const ssize_t got = pread(fd, into, size, static_cast<off_t>(XLogSegmentOffset(at.lsn, wal_segment_size)));
-    close(fd);
-    return got == static_cast<ssize_t>(size);
-}
-
+// True if the WAL from `record` to `upto` is the beginning of one record, which is therefore no commit.
+// Raises no error.
 // The record's length says that it ends after `upto`, and the header of the last page before `upto` has to agree.
 // So a damaged length does not pass for an incomplete record.
 bool is_incomplete_record(XLogRecPtr record, WalPosition upto) {
@@ -88,6 +75,21 @@ bool is_incomplete_record(XLogRecPtr record, WalPosition upto) {
     return read_wal_file({upto.timeline, last_page}, &header, sizeof(header)) && header.xlp_magic == XLOG_PAGE_MAGIC &&
            header.xlp_pageaddr == last_page && (header.xlp_info & XLP_FIRST_IS_CONTRECORD) != 0 &&
            header.xlp_rem_len == left;
+}
+
+} // namespace
+
+bool read_wal_file(WalPosition at, void *into, size_t size) {
+    XLogSegNo segment = 0;
+    XLByteToSeg(at.lsn, segment, wal_segment_size);
+    char path[MAXPGPATH];
+    XLogFilePath(path, at.timeline, segment, wal_segment_size);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    const ssize_t got = pread(fd, into, size, static_cast<off_t>(XLogSegmentOffset(at.lsn, wal_segment_size)));
+    close(fd);
+    return got == static_cast<ssize_t>(size);
 }
 
 bool replay_is_complete(WalPosition replayed, WalPosition upto) {

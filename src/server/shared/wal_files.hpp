@@ -10,10 +10,6 @@ namespace pg_ha {
 // Reads bytes that lie within one segment. False unless all of them were read.
 bool read_wal_file(WalPosition at, void *into, size_t size);
 
-// True if the WAL from `record` to `upto` is the beginning of one record, which is therefore no commit.
-// Raises no error.
-bool is_incomplete_record(XLogRecPtr record, WalPosition upto);
-
 // True if recovery, which has read all it can up to `replayed`, has every complete record before `upto`.
 bool replay_is_complete(WalPosition replayed, WalPosition upto);
 

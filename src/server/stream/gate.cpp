@@ -50,7 +50,6 @@ extern XLogRecPtr WalRcvIdentifySystemLsn __attribute__((weak)); // only newer m
 
 // walreceiver.h names the members of the table by macros as well.
 #undef walrcv_connect
-#undef walrcv_disconnect
 #undef walrcv_identify_system
 #undef walrcv_startstreaming
 #undef walrcv_receive
