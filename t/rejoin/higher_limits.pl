@@ -107,8 +107,8 @@ subtest 'the primary dies while both standbys need its limits' => sub {
                 eq 'promoting' } qw(london rome);
     });
     set_restart_after_crash('on', qw(london rome));
+    has_limit($_, 140) for qw(london rome); # until then, the standby cannot confirm what the primary would return
     safety(is(rows_on($cluster, $cluster->wait_primary(qw(london rome))), 15,
         'the next primary has every acknowledged row'));
-    has_limit($_, 140) for qw(london rome);
 };
 done_testing();
