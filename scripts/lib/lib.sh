@@ -535,6 +535,7 @@ stage_release() {
         root=$tree build=$tree/build is_quick=
         local targets=(rejoin cli)
         [ ! -d "$root/src/router" ] || targets+=(router)
+        [ -z "${only_server:-}" ] || targets=(rejoin)
         export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root
         [ -n "${3:-}" ] || export CMAKE_BUILD_TYPE=None MAKEFLAGS='COPT=-O0\ -g0'
         warnings_are_errors() { false; }
