@@ -368,7 +368,8 @@ wait_for_standbys();
 ($successor) = others();
 $cluster->sql($successor, $_) for 'ALTER SYSTEM SET pg_ha.reclaim_timeout = 0', 'SELECT pg_reload_conf()';
 wait_for_obstacle();
-like(direct()->value('SELECT obstacle FROM ha_switchover_check()'), qr/a standby runs/, 'then nothing is carried');
+like(direct()->value('SELECT obstacle FROM ha_switchover_check()'), qr/does not reserve locks/,
+    'then nothing is carried');
 $cluster->sql($successor, $_) for 'ALTER SYSTEM RESET pg_ha.reclaim_timeout', 'SELECT pg_reload_conf()';
 $cluster->sql($successor, 'SET pg_ha.end_lock_holders = on; SELECT ha_request_switchover()');
 safety(is($holders[0]->answer, $ended, 'a relayed switchover with the override ends the holder'));

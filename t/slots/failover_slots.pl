@@ -287,7 +287,7 @@ subtest 'the status says that consumers wait for that slot' => sub {
     $cluster->stop('outside');
     $cluster->write_node_settings('outside', 'pg_ha.peers' => q{''}, max_replication_slots => 1);
     $cluster->start('outside');
-    $cluster->sql('outside', 'CREATE EXTENSION IF NOT EXISTS pg_ha');
+    $cluster->sql('outside', $_) for 'CREATE EXTENSION IF NOT EXISTS pg_ha', 'SELECT ha_bootstrap()';
     $cluster->poll('outside', $reason, qr/consumers of logical slots wait: max_replication_slots/, 'and why');
     $cluster->drop_slots('outside', 'feed');
     $cluster->poll('outside', "SELECT coalesce(($reason) !~ 'consumers', true)", 't', 'that ends with the cause');

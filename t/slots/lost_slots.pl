@@ -167,6 +167,8 @@ subtest 'the names of the slots reach the state directory after a failed write' 
     rmdir $file or die "$file: $!\n";
     $cluster->until_true(30, 'the file has the name', sub { -f $file && PgHaCluster::read_file($file) =~ /^tape$/m });
     $cluster->drop_slots($primary, 'tape');
+    $cluster->poll($_, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'tape'}, 0, "$_ drops the slot")
+        for $cluster->standbys_of($primary);
 };
 
 with_copies 'the copy of a lost slot does not fill the disk' => sub {
