@@ -94,9 +94,9 @@ private:
 };
 
 // Returns the command's output, or throws it. The values in `variables` are never parsed by the shell.
-std::string run_probe_command(std::string command, const std::vector<std::string> &variables,
+std::string run_probe_command(const std::string &command, const std::vector<std::string> &variables,
                               std::chrono::seconds timeout = probe_timeout) {
-    const std::optional<ShellResult> result = run_shell_to_end(std::move(command), variables, timeout);
+    const std::optional<ShellResult> result = run_shell_to_end(command, variables, timeout);
     if (!result)
         throw ProbeTimeout();
     if (result->status != 0)

@@ -26,8 +26,8 @@ sub startup_packet {
     return message('', pack('N', 3 << 16) . join('', map { "$_\0$parameters{$_}\0" } sort keys %parameters) . "\0");
 }
 
-# The startup packet and the Hello of a router of release 1.6. Takes the fields of a Request in src/routing/messages.hpp,
-# and then a `proof` and startup parameters.
+# The startup packet and the Hello of a router of release 1.6. Takes the fields of a Request in
+# src/routing/messages.hpp, and then a `proof` and startup parameters.
 sub router_greeting {
     my ($request, %given) = @_;
     my $hello = pack 'a N/a* N/a* Q>', 'H', $request, delete $given{proof} // '', 0x7d3;
