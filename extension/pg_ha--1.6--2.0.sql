@@ -14,6 +14,27 @@ SET proargnames = pg_catalog.array_cat(proargnames, '{apply_delay_seconds,awaits
 WHERE oid OPERATOR(pg_catalog.=) 'ha_resource_status()'::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_resources AS SELECT * FROM ha_resource_status();
 
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_cat(proargnames, '{health,writable,problems,successor}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o,o,o,o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(
+        proallargtypes, '{text,bool,_text,text}'::pg_catalog.regtype[]::pg_catalog.oid[])
+WHERE oid OPERATOR(pg_catalog.=) 'ha_cluster_status()'::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
+COMMENT ON COLUMN ha_cluster.health IS 'healthy, degraded or no primary';
+COMMENT ON COLUMN ha_cluster.writable IS 'Clients can write on the primary now';
+COMMENT ON COLUMN ha_cluster.problems IS 'Why the cluster is not healthy; empty: it is';
+COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first; null: no failover is possible';
+
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_cat(proargnames, '{problem}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(proallargtypes, '{text}'::pg_catalog.regtype[]::pg_catalog.oid[])
+WHERE oid OPERATOR(pg_catalog.=) 'ha_status()'::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_members AS SELECT * FROM ha_status();
+COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that the member replays next';
+COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
+
 CREATE FUNCTION ha_set_replication_tls(step text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'A step of pg_hactl rotate --tls: changes this member''s login';

@@ -45,7 +45,8 @@ CREATE FUNCTION ha_cluster_status(
     OUT lease_left interval, OUT synchronous boolean, OUT sync_set text, OUT write_quorum integer,
     OUT unprotected_commits bigint, OUT config_version text, OUT config_in_force boolean, OUT paused boolean,
     OUT failover_possible boolean, OUT failover_reason text, OUT reason text, OUT hint text, OUT commit_zones integer,
-    OUT expected_failover_time interval) RETURNS record
+    OUT expected_failover_time interval, OUT health text, OUT writable boolean, OUT problems text[],
+    OUT successor text) RETURNS record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 COMMENT ON FUNCTION ha_cluster_status() IS 'The row of the view ha_cluster';
 CREATE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
@@ -66,6 +67,10 @@ COMMENT ON COLUMN ha_cluster.commit_zones IS
     'In how many zones each commit is, at least: 2, or 1 where no other is alive';
 COMMENT ON COLUMN ha_cluster.expected_failover_time IS
     'Expected write downtime if the primary''s host failed now; null: no failover is possible';
+COMMENT ON COLUMN ha_cluster.health IS 'healthy, degraded or no primary';
+COMMENT ON COLUMN ha_cluster.writable IS 'Clients can write on the primary now';
+COMMENT ON COLUMN ha_cluster.problems IS 'Why the cluster is not healthy; empty: it is';
+COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first; null: no failover is possible';
 
 CREATE FUNCTION ha_status(
     OUT name text, OUT kind text, OUT role text, OUT liveness text, OUT is_primary boolean, OUT is_self boolean,
@@ -73,18 +78,20 @@ CREATE FUNCTION ha_status(
     OUT lsn pg_lsn, OUT replayed_lsn pg_lsn, OUT lag_bytes bigint, OUT lag interval, OUT streaming boolean,
     OUT in_recovery boolean, OUT last_heard interval, OUT postgres_host text, OUT postgres_port integer,
     OUT peer_host text, OUT peer_port integer, OUT node_id text, OUT incarnation bigint, OUT reason text,
-    OUT http_port integer, OUT zone text, OUT fenced boolean, OUT reason_codes text[]) RETURNS SETOF record
+    OUT http_port integer, OUT zone text, OUT fenced boolean, OUT reason_codes text[], OUT problem text)
+    RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
 COMMENT ON FUNCTION ha_status() IS 'One row per member of the cluster, as this server sees it';
 CREATE VIEW ha_members AS SELECT * FROM ha_status();
 COMMENT ON VIEW ha_members IS 'One row per member of the cluster, as this server sees it';
 COMMENT ON COLUMN ha_members.lag_bytes IS 'WAL behind the primary''s flushed position';
-COMMENT ON COLUMN ha_members.lag IS 'How long ago the WAL came that the member replays next';
+COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that the member replays next';
 COMMENT ON COLUMN ha_members.last_heard IS 'Time since this server last heard the member directly';
 COMMENT ON COLUMN ha_members.zone IS 'Its pg_ha.zone';
 COMMENT ON COLUMN ha_members.fenced IS 'An operator has taken it out of play, with ha_fence()';
 COMMENT ON COLUMN ha_members.reason_codes IS
     'For programs: any of rewinding, recloning, lower_limits, read_replica and removal_planned';
+COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
 
 CREATE FUNCTION ha_link_status(
     OUT from_node text, OUT to_node text, OUT rtt interval, OUT last_heard interval, OUT missed integer)

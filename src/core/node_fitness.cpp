@@ -223,11 +223,11 @@ std::string Node::Impl::why_no_fit_successor(Instant at) const {
     return "no standby is fit to be promoted" + way_out + ": " + reasons;
 }
 
-Duration Node::Impl::expected_promotion_time(Instant at) const {
+Successor Node::Impl::likely_successor(Instant at) const {
     std::vector<Successor> successors;
     for (const Member *member : possible_successors(at))
         successors.push_back(as_successor(member->id));
-    return successors.empty() ? Duration{0} : first_of(successors)->fitness.promotion_time;
+    return successors.empty() ? Successor{} : *first_of(successors);
 }
 
 } // namespace pg_ha

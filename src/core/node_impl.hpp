@@ -227,7 +227,7 @@ struct Node::Impl : Decisions {
     bool can_switch_timeline(NodeId id) const;
     std::vector<const Member *> possible_successors(Instant at) const;
     std::string why_no_fit_successor(Instant at) const;
-    Duration expected_promotion_time(Instant at) const;
+    Successor likely_successor(Instant at) const;
 
     // node_resign.cpp
     void watch_primary();

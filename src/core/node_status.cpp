@@ -89,8 +89,11 @@ Status Node::Impl::status(Instant at) const {
     status.failover_reason = failover_obstacle(at);
     status.min_sync_standbys = min_sync_standbys();
     status.failover_possible = status.failover_reason.empty();
-    if (status.failover_possible)
-        status.failover_time = status.silence_tolerated + expected_promotion_time(at);
+    if (status.failover_possible) {
+        const Successor first = likely_successor(at);
+        status.successor = first.id;
+        status.failover_time = status.silence_tolerated + first.fitness.promotion_time;
+    }
     return status;
 }
 

@@ -19,6 +19,11 @@ struct MemberStatus {
     std::int64_t lag_ms = -1;    // so long ago the WAL came that it replays next; -1: unknown, or it is not alive
     Duration last_heard{-1};     // since the last direct message; negative: never
 
+    // The primary's WAL that it has not replayed, or -1; and how long a stream that is behind has not advanced.
+    // driver/lag_meter.hpp measures these, and makes lag_bytes and lag_ms exact.
+    std::int64_t replay_lag_bytes = -1;
+    Duration stalled_for{0};
+
     // Absent for a witness, and for a member that is not alive.
     std::optional<Fitness> fitness{};
 
@@ -64,6 +69,9 @@ struct Status {
 
     // The expected write downtime if the primary's host failed now. Absent unless failover_possible.
     std::optional<Duration> failover_time{};
+
+    // The standby that would be promoted first. None unless failover_possible.
+    NodeId successor = NodeId::none;
 
     // No client can commit until this standby has replayed its WAL: it fetches WAL to be elected, or the primary
     // needs its stream.

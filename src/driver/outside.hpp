@@ -92,6 +92,18 @@ struct SharedSlots {
     bool operator==(const SharedSlots &) const = default;
 };
 
+inline constexpr std::size_t trouble_bytes_max = 300;
+
+// What a member's ha_health says, for the verdict of the others. Release 1.6 sends none.
+struct Troubles {
+    // Primary only: why clients cannot write. Empty if they can.
+    std::string of_writes{};
+
+    std::string warnings{};
+
+    bool operator==(const Troubles &) const = default;
+};
+
 struct Outside {
     // All WAL before it is in the archive, by what this member's own archiver has done.  It writes, or was a primary
     // when it went down.  Timeline none: it says nothing.
@@ -125,6 +137,8 @@ struct Outside {
     std::optional<std::vector<SchemaResult>> schema{};
 
     SharedSlots logical_slots{};
+
+    Troubles troubles{};
 
     bool operator==(const Outside &) const = default;
 };

@@ -124,6 +124,10 @@ Json verdict_json(const HttpView &view, const MemberRow *member) {
 Json own_json(const HttpView &view) {
     return {{"version", library_version},
             {"known", view.known},
+            {"health", view.health},
+            {"health_problems", view.problems},
+            {"writable", view.writable},
+            {"successor", view.known ? view.successor : ""},
             {"term", view.term},
             {"role", view.role},
             {"leads", view.leads},
@@ -150,13 +154,9 @@ const char *member_state(const MemberRow &member) {
     return member.streaming ? "streaming" : "running";
 }
 
-void add_lag(Json &json, const char *name, std::uint64_t position, std::uint64_t of_primary) {
-    const std::string lsn = std::string(name) + "lsn", lag = std::string(name) + "lag";
-    json[lsn] = position == 0 ? "unknown" : to_string(static_cast<Lsn>(position));
-    if (position == 0 || of_primary == 0)
-        json[lag] = "unknown";
-    else
-        json[lag] = of_primary > position ? of_primary - position : 0;
+void add_lag(Json &json, const char *name, std::uint64_t position, std::int64_t bytes) {
+    json[std::string(name) + "lsn"] = position == 0 ? "unknown" : to_string(static_cast<Lsn>(position));
+    json[std::string(name) + "lag"] = position == 0 || bytes < 0 ? Json("unknown") : Json(bytes);
 }
 
 Json member_json(const HttpView &view, const MemberRow &member) {
@@ -172,11 +172,10 @@ Json member_json(const HttpView &view, const MemberRow &member) {
         json["pending_restart"] = true;
     if (member.is_primary)
         return json;
-    const MemberRow *primary = view.first(&MemberRow::is_primary);
-    const std::uint64_t end = primary == nullptr ? 0 : primary->received();
-    add_lag(json, "receive_", member.received(), end);
-    add_lag(json, "replay_", member.replayed_lsn, end);
-    add_lag(json, "", member.received(), end);
+    const std::uint64_t received = member.is_gone() ? 0 : member.received();
+    add_lag(json, "receive_", received, member.lag_bytes);
+    add_lag(json, "replay_", member.is_gone() ? 0 : member.replayed_lsn, member.replay_lag_bytes);
+    add_lag(json, "", received, member.lag_bytes);
     return json;
 }
 
@@ -198,11 +197,11 @@ Json overview_member(const HttpView &view, const MemberRow &m) {
                  {"priority", m.priority},
                  {"in_sync_set", m.in_sync_set},
                  {"fenced", m.fenced},
-                 {"streaming", m.streaming},
+                 {"streaming", m.streaming && !m.is_gone()},
                  {"timeline", m.timeline},
-                 {"lsn", to_string(static_cast<Lsn>(m.received()))},
-                 {"replayed_lsn", to_string(static_cast<Lsn>(m.replayed_lsn))},
-                 {"lag_bytes", m.lag_bytes},
+                 {"lsn", to_string(static_cast<Lsn>(m.is_gone() ? 0 : m.received()))},
+                 {"replayed_lsn", to_string(static_cast<Lsn>(m.is_gone() ? 0 : m.replayed_lsn))},
+                 {"lag_bytes", m.is_gone() ? -1 : m.lag_bytes},
                  {"replay_lag_bytes", m.current_replay_lag()},
                  {"lag_ms", m.lag_ms},
                  {"verdict", verdict_json(view, &m)},
@@ -210,7 +209,8 @@ Json overview_member(const HttpView &view, const MemberRow &m) {
                  {"host", m.postgres_host},
                  {"port", m.postgres_port},
                  {"http_port", m.http_port},
-                 {"reason", m.reason}};
+                 {"reason", m.reason},
+                 {"problem", view.known ? m.problem : view.reason}};
     json["resources"] = resources_json(m.resources);
     for (const HttpLink &link : view.links)
         if (link.to == m.name) {

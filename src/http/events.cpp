@@ -83,7 +83,8 @@ std::string event_message(const ServerEvent &event, const std::string &id, const
 
 bool matters_to_people(const ServerEvent &event) {
     constexpr std::string_view of_one[] = {"no_primary", "primary_heard", "fenced", "unfenced", "failover_forced", "cannot_follow",
-                                           "stream_lost", "stream_returned", "problem", "problem_over", "unfit", "fit"};
+                                           "stream_lost", "stream_returned", "problem", "problem_over", "unfit", "fit",
+                                           "degraded", "healthy"};
     constexpr std::string_view of_all[] = {"new_primary", "member_lost", "member_returned", "commits_wait", "commits_go_on",
                                            "removal_waits", "member_removed"};
     const auto has = [&event](const auto &codes) { return std::find(std::begin(codes), std::end(codes), event.code) != std::end(codes); };

@@ -15,6 +15,9 @@ inline constexpr int ha_name_bytes = 64;
 inline constexpr int ha_host_bytes = 128;
 inline constexpr int ha_text_bytes = 256;
 
+// The values of ha_cluster.health.
+inline constexpr char health_healthy[] = "healthy", health_degraded[] = "degraded", health_no_primary[] = "no primary";
+
 struct MemberRow {
     std::uint64_t id;
     std::uint64_t incarnation;
@@ -53,8 +56,13 @@ struct MemberRow {
     std::int64_t promotion_ms;     // -1: not a standby, or no verdict
     std::int64_t replay_lag_bytes; // the primary's WAL that it has not replayed; -1: unknown
 
+    char problem[3 * ha_text_bytes]; // in words, with its warnings; empty: none
+
     bool is_witness() const { return std::string_view(kind) == "witness"; }
     bool has_liveness(std::string_view wanted) const { return liveness == wanted; }
+
+    // The fields from its heartbeats then hold its last values. They serve decisions, and no output shows them.
+    bool is_gone() const { return has_liveness("unreachable"); }
 
     // The end of its WAL; 0: unknown.
     std::uint64_t received() const { return position_known ? lsn : 0; }

@@ -128,6 +128,9 @@ constexpr Metric metrics[] = {
     {"patroni_failover_priority", "gauge", "pg_ha.failover_priority of this server.",
      [](const HttpView &v) -> double { return v.priority; }},
 
+    {"pg_ha_healthy", "gauge", "1 if the cluster is healthy.",
+     [](const HttpView &v) -> double { return v.health == health_healthy; }},
+    {"pg_ha_writable", "gauge", "1 if clients can write on the primary.", [](const HttpView &v) -> double { return v.writable; }},
     {"pg_ha_term", "gauge", "Term: the number of the newest election that this server knows of.",
      [](const HttpView &v) -> double { return v.term; }},
     {"pg_ha_lease_left_seconds", "gauge",
@@ -176,6 +179,8 @@ struct MemberMetric {
 constexpr MemberMetric member_metrics[] = {
     {"pg_ha_member_alive", "1 if this server considers the member alive.",
      [](const MemberRow &m) -> double { return m.self ? unknown : m.has_liveness("alive"); }},
+    {"pg_ha_member_problem", "1 if ha_status() names a problem or a warning of the member.",
+     [](const MemberRow &m) -> double { return m.problem[0] != '\0'; }},
     {"pg_ha_member_streaming", "1 if the standby streams from the primary. Reachable members only.",
      [](const MemberRow &m) -> double { return m.is_witness() || m.is_primary || !m.has_liveness("alive") ? unknown : m.streaming; }},
     {"pg_ha_member_fenced", "1 if an operator has fenced the member with ha_fence().",
@@ -190,7 +195,7 @@ constexpr MemberMetric member_metrics[] = {
      [](const MemberRow &m) -> double { return m.has_verdict && m.in_recovery ? m.can_be_promoted : unknown; }},
     {"pg_ha_member_promotion_seconds", "Expected time from an election of the standby until it accepts writes. Reachable members only.",
      [](const MemberRow &m) { return m.has_verdict ? seconds(m.promotion_ms) : unknown; }},
-    {"pg_ha_member_lag_seconds", "Time since the member received the WAL that it replays next. Reachable members only.",
+    {"pg_ha_member_lag_seconds", "Time since the primary had the WAL that the member replays next. Reachable members only.",
      [](const MemberRow &m) { return m.is_witness() ? unknown : seconds(m.lag_ms); }},
     {"pg_ha_member_last_heard_seconds", "Time since the last message from the member.",
      [](const MemberRow &m) { return seconds(m.last_heard_ms); }},

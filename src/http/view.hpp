@@ -91,6 +91,9 @@ struct HttpView {
     std::uint64_t system_identifier = 0;
     std::uint32_t term = 0;
     bool quorum = false, synchronous = false, paused = false, failover_possible = false;
+    std::string health = health_no_primary, successor; // these four as in ha_cluster
+    std::vector<std::string> problems;
+    bool writable = false;
     bool weak_commits = false;     // the primary acknowledges commits that do not wait for the write quorum
     std::int64_t failover_ms = -1; // expected write downtime if the primary's host failed now; -1: no failover is possible
     std::uint32_t voters = 0, write_quorum = 0;

@@ -29,7 +29,7 @@ sub options_for {
     return ('-D', $cluster->data($name), $ctl->own_settings($name), '--advertise-address', $here);
 }
 my @own = map { ('-c', $_) } "unix_socket_directories=$dir", "listen_addresses=$here", "pg_ha.listen_addresses=$here", 'fsync=off',
-    map { "$_=$unusual{$_}" } sort keys %unusual;
+    'pg_ha.ignored_checks=default_transaction_read_only', map { "$_=$unusual{$_}" } sort keys %unusual;
 sub ask {
     my ($name, $sql) = @_;
     local $ENV{PGOPTIONS} = '-c search_path=public -c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed';

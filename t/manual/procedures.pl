@@ -57,7 +57,7 @@ $hosts->backup_now($hosts->wait_whole(120));
 
 part('checks' => sub {
     like(run_all('administration', 'Checking cluster status', 'db2'), qr/^healthy/, 'the status is healthy');
-    is(run_all('administration', 'What to alert on', $_), "t|\n", "$_ raises no alert") for $hosts->names;
+    is(run_all('administration', 'What to alert on', $_), "healthy|{}\n", "$_ raises no alert") for $hosts->names;
     like(run_all('health', 'Member health', 'db2'), qr/^db3\|t\|t\|/m, 'db3 is fit');
     like(run_all('health', 'Damaged data', 'db2'), qr/db3 has the same data/, 'and has the same data');
     $hosts->poll('db2', q{SELECT count(*) FROM ha_slots WHERE member IS NULL AND state <> 'none'}, 1, 'db2 has a slot');

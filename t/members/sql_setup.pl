@@ -63,7 +63,7 @@ for my $host (qw(db2 db3)) {
     unlike($output, qr/WARNING|ERROR|FATAL/, '... without a warning');
 }
 my $is_whole = 'SELECT failover_possible AND voters = 3 AND (SELECT bool_and(in_sync_set AND lag_bytes = 0'
-    . ' AND (streaming OR is_primary)) FROM ha_members) FROM ha_cluster';
+    . ' AND problem IS NULL) FROM ha_members) FROM ha_cluster';
 wait_for('db1', $is_whole, qr/\At$/, 'the cluster has three voters');
 manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
 is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")

@@ -35,7 +35,7 @@ const std::set<std::string> shown_columns = {
     "name", "kind", "role", "liveness", "is_primary", "is_self", "voter",
     "priority", "term", "timeline", "lsn", "replayed_lsn", "lag_bytes", "lag",
     "streaming", "last_heard", "in_recovery", "postgres_host", "postgres_port", "peer_host", "peer_port",
-    "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced", "reason_codes"};
+    "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced", "reason_codes", "problem"};
 
 // Leaves out the checks whose result all members share.
 constexpr const char *about_one_member = " AND \"check\" !~ '^(defects|config_drift|backup_|restor|second_)'";
@@ -294,6 +294,17 @@ int run_watch(const StatusOptions &options) {
     }
 }
 
+// The rules of judge() then only say what forbids a restart. They see a loss of the primary since the verdict, too.
+void take_verdict_of_server(const View &view, Health &health) {
+    if (health.status == exit_no_primary)
+        return;
+    const Json cluster = json_from_server(view.cluster_json);
+    health.problems = cluster.at("problems").get<std::vector<std::string>>();
+    for (const ExitStatus status : {exit_done, exit_failed, exit_no_primary})
+        if (cluster.at("health") == word_for(status))
+            health.status = status;
+}
+
 void declare_status(CommandLine &line, StatusOptions &options, std::string &conninfo) {
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.flag("json", options.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
@@ -348,6 +359,8 @@ Health judge(const View &view) {
         const std::string why = view.unfinished.empty() ? cluster.text(0, "failover_reason") : "finish that command first";
         degraded("a failover is not possible" + (why.empty() ? "" : ": " + why));
     }
+    if (cluster.get(0, "health") && view.unfinished.empty()) // a server of 1.6 has no verdict
+        take_verdict_of_server(view, health);
     return health;
 }
 

@@ -107,6 +107,8 @@ TEST(Answer, TheCluster) {
     HttpView view = standby_view();
     view.members[0].http_port = 8008;
     view.members[1].replayed_lsn = 9000;
+    view.members[1].lag_bytes = view.members[2].lag_bytes = 0;
+    view.members[1].replay_lag_bytes = 1000;
     set_text(view.members[2].liveness, "unreachable");
     view.members.push_back(member("tiebreak", 0));
     set_text(view.members.back().kind, "witness");
@@ -122,6 +124,7 @@ TEST(Answer, TheCluster) {
     EXPECT_EQ(standby["lag"], 0);
     EXPECT_EQ(standby["lsn"], "0/2710");
     EXPECT_EQ(json["members"][2]["state"], "stopped");
+    EXPECT_EQ(json["members"][2]["lag"], "unknown");
     view.https = true;
     EXPECT_EQ(document(view, "/cluster")["members"][0]["api_url"], "https://london.example:8008/patroni");
 }

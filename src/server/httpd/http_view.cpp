@@ -5,6 +5,7 @@
 #include "http_view.hpp"
 
 #include "driver/timeline_history.hpp"
+#include "os/strings.hpp"
 #include "shared/backup_state.hpp"
 #include "shared/compat.hpp"
 #include "shared/config_state.hpp"
@@ -167,6 +168,10 @@ void ServerView::copy_cluster() {
             view_.settings[setting_names[setting]] = from.settings[setting];
     view_.paused = from.paused;
     view_.failover_possible = from.failover_possible;
+    view_.health = from.health;
+    view_.successor = from.successor;
+    view_.problems = os::lines_of(from.problems);
+    view_.writable = from.writable;
     view_.failover_ms = from.failover_ms;
     view_.voters = static_cast<std::uint32_t>(from.voters);
     view_.write_quorum = static_cast<std::uint32_t>(from.write_quorum);
@@ -257,8 +262,12 @@ const HttpView &ServerView::look() {
     view_.age_ms = now > taken_ns_ ? static_cast<std::int64_t>((now - taken_ns_) / ns_per_ms) : 0;
     view_.lives = reports(view_.age_ms, view_.lease_ms, view_.in_recovery);
     view_.known = view_.lives && version_ != 0;
-    if (!view_.known)
+    if (!view_.known) {
         view_.reason = "the node worker has not reported for " + std::to_string(view_.age_ms / 1000) + " s";
+        view_.health = health_no_primary;
+        view_.problems = {view_.reason};
+        view_.writable = false;
+    }
     view_.lease_left_ms = until > now ? static_cast<std::int64_t>((until - now) / ns_per_ms) : 0;
     view_.leads = !view_.in_recovery && !stopping_ && view_.role == "primary" && until > now &&
                   shared->fence.is_armed();

@@ -5,6 +5,7 @@
 #include "node_worker.hpp"
 
 #include "http/resources.hpp"
+#include "os/strings.hpp"
 #include "shared/events.hpp"
 #include "shared/health.hpp"
 #include "start/rejoin.hpp"
@@ -19,6 +20,9 @@ namespace pg_ha {
 namespace {
 
 constexpr Duration refusals_told_every = std::chrono::seconds(10);
+
+// A member's restart takes less, and so sends no alert.
+constexpr Duration degraded_reported_after = std::chrono::seconds(60);
 
 // The last report that a primary sent while it was the primary. It may have restarted and sent another one since.
 class PrimaryResources {
@@ -113,6 +117,7 @@ void NodeWorker::tell_changes(Instant now) {
     }
     primary_resources.remember(*snapshot_, now);
     tell_health();
+    tell_verdict(now);
     if (now < refused_due_)
         return;
     if (const std::uint64_t refused = pg_atomic_exchange_u64(&shared->refused_commits, 0); refused != 0) {
@@ -135,6 +140,21 @@ void NodeWorker::tell_health() {
         troubles_.set(i, bad);
         membership_->control.note(bad ? note_now("problem", std::string(row.problem) + ": " + row.hint)
                                       : note_now("problem_over", row.name));
+    }
+}
+
+// Only the primary reports, so that the cluster sends one alert.
+void NodeWorker::tell_verdict(Instant now) {
+    const bool is_primary = strcmp(snapshot_->role, "primary") == 0;
+    const bool is_healthy = strcmp(snapshot_->health, health_healthy) == 0;
+    degraded_since_ = is_primary && !is_healthy ? std::min(degraded_since_, now) : never;
+    if (is_healthy && has_reported_degraded_) {
+        has_reported_degraded_ = false;
+        membership_->control.note(note_now("healthy", "the cluster is healthy again"));
+    } else if (!has_reported_degraded_ && degraded_since_ != never && now - degraded_since_ >= degraded_reported_after) {
+        has_reported_degraded_ = true;
+        const std::string problems = os::join(os::lines_of(snapshot_->problems), "; ");
+        membership_->control.note(note_now("degraded", "the cluster is degraded: " + problems));
     }
 }
 

@@ -30,7 +30,9 @@
 #include "removal.hpp"
 #include "router_key_file.hpp"
 #include "slot_exchange.hpp"
+#include "sampling.hpp"
 #include "snapshot.hpp"
+#include "verdict.hpp"
 #include "start/library_guard.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/start_gate.hpp"
@@ -311,6 +313,10 @@ void NodeWorker::write_status() {
     const Instant now = runtime_.now();
     if (driver()) {
         Status status = driver()->status();
+        lag_meter_.measure(status, streams_to(status.configuration), now);
+        Outside own = outside_board().own();
+        own.troubles = own_troubles();
+        outside_board().tell(std::move(own));
         membership_->control.update_probes(status);
         membership_->control.note_second_server(runtime_.second_server());
         membership_->control.unblock_replay(status, now);
@@ -346,13 +352,14 @@ void NodeWorker::write_status() {
         fill_snapshot(status, now, snapshot_.get());
         for (int i = 0; i < snapshot_->member_count; i++)
             strlcpy(snapshot_->members[i].address, runtime_.address_of(status.members[i].member).c_str(), sizeof(MemberRow::address));
+        if (snapshot_->node_name[0] == '\0') // not admitted yet
+            strlcpy(snapshot_->node_name, guc_node_name, sizeof(snapshot_->node_name));
+        fill_health(status, snapshot_.get());
         publish_received_authorizations(status);
         publish_heard_slots(status);
         for (const MemberStatus &member : status.members) // who is no member knows nothing of a fence
             if (member.self)
                 pg_atomic_write_u32(&shared->fenced, member.fenced);
-        if (snapshot_->node_name[0] == '\0') // not admitted yet
-            strlcpy(snapshot_->node_name, guc_node_name, sizeof(snapshot_->node_name));
         const bool caller_waits = status.role == Role::deposed ? switchover_caller_waits() : pg_atomic_read_u32(&shared->slot_exchange.streams_wait) != 0;
         status_due_ = now + (caller_waits ? successor_poll : 2 * membership_->settings.heartbeat_interval);
     } else {

@@ -5,6 +5,7 @@
 
 #include "driver/driver.hpp"
 #include "driver/cluster_watch.hpp"
+#include "driver/lag_meter.hpp"
 #include "configuration_files.hpp"
 #include "control.hpp"
 #include "desk.hpp"
@@ -80,6 +81,7 @@ private:
     void report_rejoin();
     void tell_new_primary(const Change &change);
     void tell_health();
+    void tell_verdict(Instant now);
     void tell_changes(Instant now);
     MemberReply answer_member_request(const MemberRequest &request); // member_requests.cpp
     void look_for_missing_wal();                                     // missing_wal.cpp
@@ -138,6 +140,9 @@ private:
     bool demotion_refused_ = false;  // and the log says why
     std::string alarm_;              // as the log has it
     Instant refused_due_{};
+    LagMeter lag_meter_;
+    Instant degraded_since_ = never;
+    bool has_reported_degraded_ = false;
     std::bitset<ha_checks_max> troubles_; // told as such
     bool postmaster_died_ = false;
     bool woken_ = true; // by latch or signal: look at PostgreSQL again

@@ -12,10 +12,13 @@
 #include "shared/shmem.hpp"
 #include "shared/timeline_files.hpp"
 #include "startup_process.hpp"
+#include "stream/sync_rule.hpp"
 
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
+#include "replication/walsender.h"
+#include "replication/walsender_private.h"
 }
 
 namespace pg_ha {
@@ -46,6 +49,24 @@ std::vector<RejoinSeen> rejoins_seen() {
     return seen;
 }
 
+Streams streams_to(const Configuration &configuration) {
+    Streams streams;
+    if (RecoveryInProgress())
+        return streams;
+    streams.end = static_cast<Lsn>(GetFlushRecPtr(nullptr));
+    for (int i = 0; i < max_wal_senders; i++) {
+        WalSnd *sender = &WalSndCtl->walsnds[i];
+        SpinLockAcquire(&sender->mutex);
+        const int pid = sender->state >= WALSNDSTATE_CATCHUP ? sender->pid : 0;
+        const StandbyPosition position = {static_cast<Lsn>(sender->flush), static_cast<Lsn>(sender->apply)};
+        SpinLockRelease(&sender->mutex);
+        for (const Member &member : configuration.members)
+            if (pid != 0 && sync_rule_walsender_is(pid, member.name.c_str()))
+                streams.standbys[member.id] = position;
+    }
+    return streams;
+}
+
 void publish_outside(const Prober &prober) {
     Outside seen;
     seen.archived.timeline = static_cast<Timeline>(pg_atomic_read_u32(&shared->archived_timeline));
@@ -69,6 +90,7 @@ void publish_outside(const Prober &prober) {
     seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();
     tell_own_slots(seen);
+    seen.troubles = outside_board().own().troubles;
     seen.switchover = outside_board().own().switchover;
     outside_board().tell(seen);
 }

@@ -4,6 +4,7 @@
 // The WAL position is read by local_state.cpp.
 #pragma once
 
+#include "driver/lag_meter.hpp"
 #include "probes/prober.hpp"
 
 namespace pg_ha {
@@ -20,6 +21,8 @@ private:
 
 // The members that are being rewound or re-cloned from this primary.
 std::vector<RejoinSeen> rejoins_seen();
+
+Streams streams_to(const Configuration &configuration);
 
 // Passes the archive's position, the slots and the host's resources to the heartbeats.
 void publish_outside(const Prober &prober);

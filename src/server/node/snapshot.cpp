@@ -30,6 +30,8 @@ void fill_verdict(const MemberStatus &from, MemberRow *row) {
     const bool replays = from.lag_bytes >= 0 && local.replayed != Lsn::none;
     const uint64 backlog = raw(local.position.lsn) - std::min(raw(local.replayed), raw(local.position.lsn));
     row->replay_lag_bytes = replays ? from.lag_bytes + static_cast<int64>(backlog) : -1;
+    if (from.replay_lag_bytes >= 0)
+        row->replay_lag_bytes = from.replay_lag_bytes;
     row->promotion_ms = -1;
     if (!from.fitness)
         return;
@@ -197,6 +199,8 @@ void fill_snapshot(const Status &status, Instant now, Snapshot *out) {
     if (const Member *ahead = status.configuration.find(status.order.ahead))
         put(out->order_ahead, ahead->name);
     out->failover_possible = status.failover_possible;
+    if (const Member *successor = status.configuration.find(status.successor))
+        put(out->successor, successor->name);
     out->configuration_in_force = status.configuration_in_force;
     out->config_term = raw(status.configuration.version.term);
     out->config_index = status.configuration.version.index;
@@ -233,6 +237,8 @@ void fill_passive_snapshot(const std::string &node_name, std::uint64_t system_id
     put(out->role, to_string(Role::passive));
     put(out->failover_reason, reason);
     put(out->reason, reason);
+    put(out->health, health_no_primary);
+    put(out->problems, reason);
     fill_settings({}, out->settings);
     out->synchronous = false;
     out->failover_ms = -1;

@@ -75,8 +75,8 @@ void add_text(Row *row, const char *text) { // empty: null
         add_null(row);
 }
 
-void add_codes(Row *row, const char *codes) { // separated by commas
-    add(row, DirectFunctionCall2Coll(text_to_array, C_COLLATION_OID, CStringGetTextDatum(codes), CStringGetTextDatum(",")));
+void add_codes(Row *row, const char *codes, const char *separator = ",") {
+    add(row, DirectFunctionCall2Coll(text_to_array, C_COLLATION_OID, CStringGetTextDatum(codes), CStringGetTextDatum(separator)));
 }
 
 void add_bool(Row *row, bool value) {
@@ -219,24 +219,35 @@ void add_lease_left(Row *row) {
         add_interval_us(row, until > now ? static_cast<int64>((until - now) / 1000) : 0);
 }
 
+// The verdict of a node worker that has stopped reporting is outdated, which is the problem then.
+const char *current_problem(const Look *seen, const char *reported) {
+    const char *reason, *hint;
+    explain(seen, &reason, &hint);
+    return seen->silent ? reason : reported;
+}
+
 void add_member(Row *row, const Look *seen, const MemberRow *member) {
+    const bool gone = member->is_gone();
     add_text(row, member->name);
     add_text(row, member->kind);
-    add_text(row, member->role);
+    add_text(row, gone && strcmp(member->role, "deposed") != 0 ? nullptr : member->role);
     add_text(row, member->liveness);
     add_bool(row, member->is_primary);
     add_bool(row, member->self);
     add_bool(row, member->voter);
     add_bool(row, member->in_sync_set);
     add_int(row, member->priority);
-    add_bigint(row, member->term);
-    add_bigint_unless_negative(row, member->timeline == 0 ? -1 : static_cast<int64>(member->timeline));
-    add_lsn(row, member->lsn);
-    add_lsn(row, member->replayed_lsn);
-    add_bigint_unless_negative(row, member->lag_bytes);
+    add_bigint_unless_negative(row, gone ? -1 : static_cast<int64>(member->term));
+    add_bigint_unless_negative(row, gone || member->timeline == 0 ? -1 : static_cast<int64>(member->timeline));
+    add_lsn(row, gone ? 0 : member->lsn);
+    add_lsn(row, gone ? 0 : member->replayed_lsn);
+    add_bigint_unless_negative(row, gone ? -1 : member->lag_bytes);
     add_interval_us(row, member->lag_ms < 0 ? -1 : member->lag_ms * 1000);
-    add_bool(row, member->streaming);
-    add_bool(row, member->in_recovery);
+    add_bool(row, member->streaming && !gone);
+    if (gone)
+        add_null(row);
+    else
+        add_bool(row, member->in_recovery);
     add_interval_us(row, aged_us(seen, member->last_heard_ms));
     add_text(row, member->postgres_host);
     add_port(row, member->postgres_port);
@@ -249,6 +260,7 @@ void add_member(Row *row, const Look *seen, const MemberRow *member) {
     add_text(row, member->zone);
     add_bool(row, member->fenced);
     add_codes(row, member->reason_codes);
+    add_text(row, current_problem(seen, member->problem));
 }
 
 // The last verdict of a node worker that has stopped reporting may be wrong by now.
@@ -359,6 +371,10 @@ void add_cluster(Row *row, const Look *seen) {
     else
         add_int(row, snapshot->commit_zones);
     add_interval_us(row, failover ? snapshot->failover_ms * 1000 : -1);
+    add_text(row, seen->silent ? health_no_primary : snapshot->health);
+    add_bool(row, snapshot->writable && !seen->silent && (RecoveryInProgress() || lease_holds()));
+    add_codes(row, current_problem(seen, snapshot->problems), "\n");
+    add_text(row, failover ? snapshot->successor : nullptr);
 }
 
 } // namespace

@@ -109,7 +109,9 @@ bool read_snapshot(Snapshot *out) {
     for (int i = 0; i < out->member_count; i++) {
         make_readable(out->members[i].reason);
         make_readable(out->members[i].defect_detail);
+        make_readable(out->members[i].problem);
     }
+    make_readable(out->problems);
     return true;
 }
 

@@ -74,6 +74,9 @@ struct Snapshot {
     int32 primary_port;
     bool quorum, synchronous, failover_possible, configuration_in_force, paused, handing_over, order_holds;
     bool awaits_successor;
+    char health[16];                  // see node/verdict.hpp
+    bool writable;                    // clients can write on the primary
+    char successor[ha_name_bytes];    // empty: none
     int32 settings[cluster_settings]; // of the cluster, or setting_not_set: each server goes by its own
     uint32 config_term;
     uint64 config_index;
@@ -92,7 +95,8 @@ struct Snapshot {
     int32 member_count, link_count;
     MemberRow members[ha_members_max];
     LinkRow links[ha_members_max * ha_members_max];
-    Text slots_at_risk; // the primary's slots that a failover may lose
+    Text slots_at_risk;  // the primary's slots that a failover may lose
+    char problems[4096]; // why the cluster is not healthy, one in each line
 };
 
 // ---- what WAL is kept for whom ------------------------------------------------------------------
