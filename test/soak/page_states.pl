@@ -86,11 +86,13 @@ sub three_servers {
     $cluster->ledger->stop;
 
     my ($standby, $other) = grep { $_ ne $primary } $cluster->names;
-    for ([ 0, $standby ], [ 100, "$standby or $other" ]) {
+    for ([ 0, $standby ], [ 200, $other ]) {
         $cluster->write_node_settings($other, 'pg_ha.failover_priority' => $_->[0]);
         kill 'HUP', $cluster->postmaster($other);
         shows("If $primary failed now, $_->[1] would take over");
     }
+    $cluster->write_node_settings($other);
+    kill 'HUP', $cluster->postmaster($other);
     look($standby, 'would take over', 'dark');
     my $worker = $cluster->process($standby, 'pg_ha node');
     kill 'STOP', $worker;
@@ -140,7 +142,7 @@ sub gray_failures {
     keep('healthy', 25);
 
     $cluster->sql($standby, 'SELECT pg_wal_replay_pause()');
-    shows("$standby has paused replay");
+    shows('has paused replay');
     keep('replay-paused');
     $cluster->sql($standby, 'SELECT pg_wal_replay_resume()');
 
@@ -163,9 +165,9 @@ sub gray_failures {
     $cluster->until_true(10, 'the brake has ended', sub { !PgHaCluster::is_running($brake) });
     kill 'CONT', $startup;
 
-    look($standby, "db1 or $standby would take over", 'dark');
+    look($standby, 'The cluster is healthy', 'dark');
     kill 'STOP', $cluster->postmaster($primary);
-    shows("$primary cannot serve clients");
+    shows('takes no writes');
     keep('primary-hangs');
     kill 'CONT', $cluster->postmaster($primary);
     end();
@@ -181,19 +183,19 @@ sub unfit_hosts {
 
     $cluster->hide_extension('paris', 'hstore');
     $cluster->hide_locale('rome');
-    shows($_) for 'paris lacks the extension', 'rome lacks the locale';
+    shows($_) for 'lacks the extension', 'lacks the locale';
     keep('missing-software');
     $cluster->restore_files($_) for qw(paris rome);
 
     $cluster->fill_disk('paris', 'wal', 1200);
     $cluster->block_port('rome');
-    shows($_) for 'paris has less than', 'rome accepts no connections';
+    shows($_) for 'has less than', 'accepts no connections';
     keep('disk-full-and-unreachable');
     $cluster->free_disk('paris', 'wal');
     $cluster->heal;
 
     $cluster->fill_disk('london', 'data');
-    shows('london cannot serve clients');
+    shows('takes no writes');
     keep('primary-disk-full');
     end();
 }
@@ -257,9 +259,9 @@ sub nine_members {
     $cluster->node('athens')->{http_port} = $cluster->{more_ports}[0];
     $cluster->start_all;
     $cluster->ledger->start;
-    look('athens', 'one of 8 standbys would take over', 'light');
+    look('athens', 'The cluster is healthy', 'light');
     keep('nine');
-    look('athens', 'one of 8 standbys would take over', 'dark', 390);
+    look('athens', 'The cluster is healthy', 'dark', 390);
     keep('nine-phone');
     end();
 }

@@ -6,7 +6,6 @@
  * @typedef {object} Resources A row of ha_resources. Null means "unknown".
  * @property {number} age_seconds
  * @property {boolean} current
- * @property {string} starved
  * @property {?number} cpu_cores
  * @property {?number} cpu_used_ratio
  * @property {?number} cpu_pressure_ratio
@@ -36,7 +35,6 @@
  * @property {boolean} can_serve
  * @property {boolean} can_be_promoted
  * @property {string[]} reasons
- * @property {string} detail A phrase without a subject.
  * @property {number} promotion_ms
  */
 
@@ -46,6 +44,7 @@
  * @property {string} role
  * @property {string} liveness
  * @property {string} reason
+ * @property {string} [problem] Empty if the member has none.
  * @property {string} host
  * @property {number} port
  * @property {number} http_port
@@ -101,13 +100,15 @@
 /** @typedef {{pid: number, router_address: string, client_id: number, reason: string}} KeptBackend */
 
 /**
- * @typedef {object} State The document /pg_ha.
+ * @typedef {object} State The document /pg_ha. Release 1.6 lacks health, writable, successor and Member.problem.
  * @property {string} name
  * @property {string} scope
  * @property {boolean} known
  * @property {string} reason
  * @property {number} term
- * @property {boolean} leads
+ * @property {'healthy' | 'degraded' | 'no primary'} [health]
+ * @property {boolean} [writable]
+ * @property {string} [successor] The standby that would be promoted first, or empty.
  * @property {boolean} quorum
  * @property {boolean} paused
  * @property {boolean} synchronous

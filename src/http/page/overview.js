@@ -11,13 +11,6 @@ import { duration, localTime, sentence, timeZone, unknown } from './format.js';
 /** @typedef {import('./api.js').Backups} Backups */
 /** @typedef {{tone: string, title: string, headline: string, text: string}} Summary */
 
-/** @type {(state: State) => Member | undefined} */
-export function writablePrimary(state) {
-  const primary = state.members.find(member => member.primary);
-  const open = primary?.liveness === 'alive' && primary.role === 'primary' && (state.leads || !primary.self);
-  return open && state.quorum ? primary : undefined;
-}
-
 /** @type {(state: State) => string} */
 function whyNoPrimary(state) {
   const winner = state.members.find(member => member.role === 'promoting' && member.liveness === 'alive');
@@ -29,13 +22,18 @@ function whyNoPrimary(state) {
   return silence + sentence(state.failover_reason);
 }
 
-/** @type {(state: State) => string} */
-function successors(state) {
-  const names = state.members
-    .filter(member => !member.primary && member.voter && member.priority > 0 && !member.fenced)
-    .filter(member => member.liveness === 'alive' && member.streaming && (member.verdict?.can_be_promoted ?? true))
-    .map(member => member.name);
-  return names.length > 3 ? `one of ${names.length} standbys` : names.join(' or ') || 'a standby';
+/** @type {(state: State, primary: Member) => string} */
+function outlook(state, primary) {
+  const condition = `If ${primary.name} failed now`;
+  if (!state.failover_possible || !state.successor) {
+    const paused = 'Automatic failover is paused. Finish any major upgrade first. Otherwise ha_resume() enables it.';
+    return `${condition}, no standby would take over. ${state.paused ? paused : ''}`;
+  }
+  const risk = state.synchronous ? 'sessions commit with synchronous_commit below on' : 'replication is asynchronous';
+  const loss = state.synchronous && !state.weak_commits
+    ? 'No acknowledged commit would be lost.'
+    : `The newest commits could be lost, because ${risk}.`;
+  return `${condition}, ${state.successor} would take over. ${loss}`;
 }
 
 /** @type {(state: State) => Summary} */
@@ -44,35 +42,25 @@ function summarize(state) {
     const headline = 'This server does not know the state of the cluster';
     return { tone: 'warn', title: 'Primary unknown', headline, text: sentence(`${state.name}: ${state.reason}`) };
   }
-  if (!state.quorum) {
+  if (!state.health) {
+    const text = `${state.name} runs an older release of pg_ha. Reload this page, or open it on an updated member.`;
+    return { tone: 'warn', title: 'Health unknown', headline: 'This server does not report the health', text };
+  }
+  if (!state.quorum && !state.writable) {
     const text = `${state.name} cannot reach a majority of the voters. The other members may have a primary.`;
     return { tone: 'bad', title: 'No majority', headline: 'Clients cannot write here', text };
   }
-  const primary = writablePrimary(state);
-  if (!primary) {
+  const primary = state.members.find(member => member.primary);
+  if (state.health === 'no primary' || !primary) {
     return { tone: 'bad', title: 'No primary', headline: 'Clients cannot write now', text: whyNoPrimary(state) };
   }
-  const title = `${primary.name} is the primary`;
-  const paused = 'Automatic failover is paused. Finish any major upgrade first. Otherwise ha_resume() enables it.';
-  const whyNot = state.paused ? paused : state.failover_reason;
-  if (primary.verdict?.can_serve === false) {
-    const outlook = state.failover_possible ? `Ready to take over: ${successors(state)}` : whyNot;
-    const text = `${primary.name} ${sentence(primary.verdict.detail)} ${sentence(outlook)}`;
-    return { tone: 'bad', title: `${primary.name} cannot serve clients`, headline: 'The primary has failed', text };
-  }
-  const condition = `If ${primary.name} failed now`;
-  if (!state.failover_possible) {
-    return { tone: 'warn', title, headline: `${condition}, no standby would take over`, text: sentence(whyNot) };
-  }
-  const headline = `${condition}, ${successors(state)} would take over`;
-  if (state.synchronous && state.weak_commits) {
-    const text = 'The newest commits could be lost, because sessions commit with synchronous_commit below on.';
-    return { tone: 'warn', title, headline, text };
-  }
-  const text = state.synchronous
-    ? 'No acknowledged commit would be lost.'
-    : 'The newest commits could be lost, because replication is asynchronous.';
-  return { tone: 'good', title, headline, text };
+  const tone = state.health === 'healthy' ? 'good' : 'warn';
+  return {
+    tone: state.writable ? tone : 'bad',
+    title: `${primary.name} is the primary`,
+    headline: `Clients ${state.writable ? 'can' : 'cannot'} write. The cluster is ${state.health}.`,
+    text: outlook(state, primary),
+  };
 }
 
 /**
@@ -142,22 +130,20 @@ function problemItem(tone, problem, hint = '') {
   return html('li', { class: tone }, `${sentence(problem)} `, html('span', { class: 'soft' }, hint));
 }
 
-/** @type {(member: Member) => HTMLElement[]} */
-function problemsOf({ name, liveness, verdict, resources }) {
-  if (liveness !== 'alive') {
-    return [problemItem('bad', `${name} is ${liveness}`)];
-  }
-  const items = [];
-  if (verdict?.detail) {
-    items.push(problemItem(verdict.can_serve ? 'warn' : 'bad', `${name} ${verdict.detail}`));
-  }
-  if (resources?.current && resources.starved) {
-    items.push(problemItem('warn', `The host of ${name} is starved (${resources.starved.replaceAll(',', ', ')})`));
-  }
-  if (resources?.pending_restart) {
-    items.push(problemItem('warn', `${name} needs a restart`, 'pg_settings.pending_restart shows the settings.'));
-  }
-  return items;
+/**
+ * Only this server's health checks have hints. A check that its member's problem already names adds only the hint.
+ * @type {(state: State) => HTMLElement[]}
+ */
+function problemItems(state) {
+  const members = state.members.filter(member => state.known && member.problem);
+  const named = state.problems.filter(({ problem }) => members.find(({ self }) => self)?.problem?.includes(problem));
+  const hints = named.map(({ hint }) => hint).join(' ');
+  return [
+    ...members.map(member =>
+      problemItem(toneOf(state, member), `${member.name}: ${member.problem}`, member.self ? hints : '')),
+    ...state.problems.filter(check => !named.includes(check))
+      .map(({ problem, hint }) => problemItem('warn', `${state.name}: ${problem}`, hint)),
+  ];
 }
 
 /** @type {(state: State) => void} */
@@ -170,10 +156,7 @@ export function showOverview(state) {
   update(byId('verdict'), [html('b', {}, headline), html('p', {}, text)]);
   update(byId('facts'), (state.known ? facts(state) : [])
     .map(([name, value]) => html('div', {}, html('dt', {}, name), html('dd', {}, value))));
-  update(byId('problems'), [
-    ...(state.known ? state.members.flatMap(problemsOf) : []),
-    ...state.problems.map(({ problem, hint }) => problemItem('warn', `${state.name}: ${problem}`, hint)),
-  ]);
+  update(byId('problems'), problemItems(state));
 }
 
 /**
@@ -181,11 +164,11 @@ export function showOverview(state) {
  * @type {(state: State, member: Member) => string}
  */
 export function toneOf(state, member) {
-  if (member.liveness !== 'alive' || member.verdict?.can_serve === false) {
+  if (member.liveness !== 'alive' || (member.primary && state.writable === false)) {
     return 'bad';
   }
-  if (member.verdict?.reasons.length) {
+  if (member.problem) {
     return 'warn';
   }
-  return member === writablePrimary(state) ? 'good' : '';
+  return member.primary && state.writable ? 'good' : '';
 }

@@ -5,7 +5,7 @@
 import { hostOf, originOf } from './api.js';
 import { byId, html, update } from './dom.js';
 import { byteRate, bytes, duration, percent, unknown } from './format.js';
-import { toneOf, writablePrimary } from './overview.js';
+import { toneOf } from './overview.js';
 
 /** @typedef {import('./api.js').State} State */
 /** @typedef {import('./api.js').Member} Member */
@@ -48,13 +48,14 @@ function roleCell(member, state) {
 }
 
 /** @type {(member: Member, state: State) => Content[]} */
-function verdictCell({ verdict, primary, witness }, state) {
-  if (!verdict) {
+function verdictCell({ verdict, primary, witness, liveness, problem }, state) {
+  if (!verdict || liveness !== 'alive') {
     return witness ? [] : [unknown];
   }
-  const serves = verdict.can_serve ? toned('good', 'serves clients') : toned('bad', 'cannot serve');
+  const tone = problem === '' ? 'good' : '';
+  const serves = verdict.can_serve ? toned(tone, 'serves clients') : toned('bad', 'cannot serve');
   if (primary) {
-    return [verdict.can_serve && !writablePrimary(state) ? toned('bad', 'takes no writes') : serves];
+    return [state.writable === false ? toned('bad', 'takes no writes') : serves];
   }
   return [serves, verdict.can_be_promoted
     ? small(`can be promoted in ${duration(verdict.promotion_ms)}`)
@@ -74,11 +75,9 @@ function heartbeatCell({ self, missed = 0, round_trip_us: roundTrip = -1, last_h
 
 /** @type {(member: Member, state: State) => Content[]} */
 function statusCell(member, state) {
-  const { verdict, liveness, reason } = member;
-  if (verdict?.detail) {
-    return [toned(toneOf(state, member), verdict.detail), small(`${verdict.reasons.join(', ')}; ${reason}`)];
-  }
-  return [toned('soft', liveness === 'alive' || !reason ? reason : `last status: ${reason}`)];
+  const { verdict, liveness, reason, problem = '' } = member;
+  const notes = liveness === 'alive' ? [verdict?.reasons.join(', '), reason] : [reason && `last status: ${reason}`];
+  return [toned(toneOf(state, member), problem), small(notes.filter(Boolean).join('; '))];
 }
 
 /** @type {[string, (member: Member, state: State) => Content[]][]} */
@@ -86,7 +85,8 @@ const memberColumns = [
   ['Member', member => [memberLink(member), small(member.witness ? '' : `${hostOf(member)}:${member.port}`)]],
   ['Role', roleCell],
   ['Verdict', verdictCell],
-  ['LSN', member => member.witness || !member.timeline ? [] : [member.lsn, small(`timeline ${member.timeline}`)]],
+  ['LSN', member => member.witness || !member.timeline || member.liveness !== 'alive'
+    ? [] : [member.lsn, small(`timeline ${member.timeline}`)]],
   ['Receive lag', member => isLiveStandby(member) ? [bytes(member.lag_bytes)] : []],
   ['Replay lag', member => isLiveStandby(member)
     ? [bytes(member.replay_lag_bytes), small(duration(member.lag_ms))] : []],
