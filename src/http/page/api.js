@@ -174,15 +174,27 @@ export function originOf(member) {
   return member.http_port ? `${location.protocol}//${hostOf(member)}:${member.http_port}` : null;
 }
 
+/** @type {Map<string, ?string>} The origin of each other member, by its name. */
+let origins = new Map();
+
+/**
+ * A server that has just restarted may not know the members or their ports, so the page remembers them.
+ * @type {(state: State) => void}
+ */
+export function noteMembers({ members }) {
+  if (members.length > 0) {
+    origins = new Map(members.filter(member => !member.self)
+      .map(member => [member.name, originOf(member) ?? origins.get(member.name) ?? null]));
+  }
+}
+
 /**
  * Returns the origin of the first other member that knows the cluster, or null. No other member answers /cluster.
- * @type {(members: Member[]) => Promise<?string>}
+ * A member that was unreachable is asked too, because it may be the first to return.
+ * @type {() => Promise<?string>}
  */
-export function findOtherMember(members) {
-  const origins = members
-    .filter(member => !member.self && member.liveness !== 'unreachable')
-    .map(originOf)
-    .filter(origin => origin !== null && origin !== location.origin);
-  return Promise.any(origins.map(origin => request(`${origin}/cluster`, 'no-cors').then(() => origin)))
+export function findOtherMember() {
+  const others = [...origins.values()].filter(origin => origin !== null && origin !== location.origin);
+  return Promise.any(others.map(origin => request(`${origin}/cluster`, 'no-cors').then(() => origin)))
     .catch(() => null);
 }

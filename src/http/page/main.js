@@ -3,11 +3,11 @@
 // Polls this server, and moves to another member if this one is down. A slow browser or link must not count as a
 // server that is down, so a late answer is always compared with the answer of another member.
 
-import { fetchState, findOtherMember } from './api.js';
+import { fetchState, findOtherMember, noteMembers } from './api.js';
 import { noteFailovers, startCharts } from './charts.js';
 import { byId } from './dom.js';
 import { showEvents } from './events.js';
-import { showOverview } from './overview.js';
+import { showNoAnswer, showOverview } from './overview.js';
 import { showTables } from './tables.js';
 import { showTopology } from './topology.js';
 
@@ -17,11 +17,11 @@ const pollIntervalMs = 500;
 const retryMs = 100;
 const lateAfterMs = 2500;
 
-/** @type {import('./api.js').Member[]} */
-let members = [];
 let answers = 0;
 let lastAnswerMs = 0; // how long it took
 let failuresInARow = 0;
+let shownAt = Date.now(); // performance.now() can stand still while the computer sleeps
+let outdated = false;
 
 /** @type {(ms: number) => Promise<void>} */
 function sleep(ms) {
@@ -30,14 +30,13 @@ function sleep(ms) {
   });
 }
 
-/**
- * Shows why the page is out of date, or with '' that it is current.
- * @type {(text: string) => void}
- */
-function showConnection(text) {
-  byId('connection').textContent = text;
-  byId('connection').hidden = text === '';
-  byId('main').classList.toggle('stale', text !== '');
+/** @type {(value: boolean) => void} */
+function setOutdated(value) {
+  outdated = value;
+  byId('main').classList.toggle('stale', outdated);
+  if (outdated) {
+    showNoAnswer(Date.now() - shownAt);
+  }
 }
 
 /** @type {(origin: ?string) => void} */
@@ -57,9 +56,9 @@ async function handleLateAnswer() {
   if (answers !== answersBefore) {
     return;
   }
-  showConnection('Waiting for this server. The page shows its last answer.');
+  setOutdated(true);
   const start = performance.now();
-  const other = await findOtherMember(members);
+  const other = await findOtherMember();
   await sleep(Math.max(lateAfterMs, 4 * (performance.now() - start)));
   if (answers === answersBefore) {
     moveTo(other);
@@ -85,8 +84,9 @@ async function requestState() {
 
 /** @type {(state: State) => void} */
 function show(state) {
-  members = state.members;
-  showConnection('');
+  shownAt = Date.now();
+  setOutdated(false);
+  noteMembers(state);
   showOverview(state);
   showTopology(state);
   showTables(state);
@@ -102,14 +102,15 @@ async function poll() {
   if (state) {
     show(state);
   } else if (down) {
-    showConnection('This server does not answer. Looking for another member.');
+    setOutdated(true);
   }
   if (down || state?.known === false) {
     // A member that hangs must not keep the page from seeing that this server is back.
-    await Promise.race([findOtherMember(members).then(moveTo), sleep(lateAfterMs)]);
+    await Promise.race([findOtherMember().then(moveTo), sleep(lateAfterMs)]);
   }
   setTimeout(poll, start + (failuresInARow === 1 ? retryMs : pollIntervalMs) - performance.now());
 }
 
 poll();
+setInterval(() => setOutdated(outdated), 1000); // the age grows also while a request hangs
 startCharts();

@@ -146,14 +146,28 @@ function problemItems(state) {
   ];
 }
 
-/** @type {(state: State) => void} */
-export function showOverview(state) {
-  const { tone, title, headline, text } = summarize(state);
+/** @type {(summary: Summary, subtitle: string) => void} */
+function showSummary({ tone, title, headline, text }, subtitle) {
   document.title = `${title} - pg_ha`;
   update(byId('title'), [title]);
-  update(byId('subtitle'), [`Cluster ${state.scope}, term ${state.term}, as ${state.name} sees it`]);
+  update(byId('subtitle'), [subtitle]);
   byId('verdict').className = `banner ${tone}`;
   update(byId('verdict'), [html('b', {}, headline), html('p', {}, text)]);
+}
+
+/**
+ * The age is not in the banner, which a screen reader would repeat at each change.
+ * @type {(ageMs: number) => void}
+ */
+export function showNoAnswer(ageMs) {
+  const text = 'It is unknown whether clients can write. The page is looking for another member.';
+  showSummary({ tone: 'bad', title: 'No answer', headline: 'This server does not answer', text },
+    `The data below is from ${ago(ageMs / 1000)}`);
+}
+
+/** @type {(state: State) => void} */
+export function showOverview(state) {
+  showSummary(summarize(state), `Cluster ${state.scope}, term ${state.term}, as ${state.name} sees it`);
   update(byId('facts'), (state.known ? facts(state) : [])
     .map(([name, value]) => html('div', {}, html('dt', {}, name), html('dd', {}, value))));
   update(byId('problems'), problemItems(state));
