@@ -28,6 +28,7 @@
  * @property {?number} pg_ha_version
  * @property {?number} config_version
  * @property {?boolean} config_drift
+ * @property {?number} apply_delay_seconds
  */
 
 /**
@@ -80,6 +81,7 @@
  * @property {string} [old_primary]
  * @property {string} [new_primary]
  * @property {number} [length_ms]
+ * @property {string} [cause_code]
  */
 
 /**

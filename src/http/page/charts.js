@@ -196,7 +196,7 @@ function draw() {
   }
   update(byId('legend'), [
     ...names.map((name, index) => colored(index, `━ ${name}`)),
-    html('span', { class: 'soft' }, `┆ failover; times in ${timeZone(to)}`),
+    html('span', { class: 'soft' }, `┆ new primary; times in ${timeZone(to)}`),
   ]);
   showReadouts(null);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The last failover step by step, and the newest events of this server.
+// The last failover or switchover step by step, and the newest events of this server.
 
 import { byId, html, update } from './dom.js';
 import { duration, localTime, timeZone } from './format.js';
@@ -36,8 +36,9 @@ function showFailover(state) {
     .map(event => step(Date.parse(event.at) - start, `${state.name}: ${event.reason}`));
   const host = state.events.find(event => event.number > last.number && event.code.startsWith('host_'));
   const winner = state.members.find(member => member.name === last.new_primary && !member.self);
+  const kind = last.cause_code === 'switchover' ? 'switchover' : 'failover';
   update(byId('failover'), [
-    html('h2', {}, `Last failover: ${last.old_primary} to ${last.new_primary} in ${duration(last.length_ms)}`),
+    html('h2', {}, `Last ${kind}: ${last.old_primary} to ${last.new_primary} in ${duration(last.length_ms)}`),
     html('p', { class: 'soft' }, `Times count from ${localTime(start)} ${timeZone(start)}.`,
       ...(winner ? [' The steps of the election and the promotion are on the page of ', memberLink(winner), '.'] : [])),
     html('ol', {},

@@ -40,10 +40,12 @@ function roleCell(member, state) {
   if (member.liveness !== 'alive') {
     return [toned('bad', member.liveness)];
   }
+  const delay = member.resources?.apply_delay_seconds;
   const traits = [member.voter ? 'voter' : 'non-voting', member.in_sync_set && 'sync set', member.fenced && 'fenced'];
   return [
     toned(toneOf(state, member), member.witness ? 'witness' : member.role),
     small(traits.filter(Boolean).join(', ')),
+    delay ? small(`delayed by ${duration(delay * 1000)}`) : '',
   ];
 }
 

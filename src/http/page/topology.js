@@ -27,7 +27,8 @@ function roleOf(member) {
   if (member.liveness !== 'alive') {
     return member.liveness;
   }
-  return member.witness ? 'witness' : member.role;
+  const role = member.witness ? 'witness' : member.role;
+  return member.resources?.apply_delay_seconds ? `delayed ${role}` : role;
 }
 
 /** @type {(state: State, member: Member, x: number, y: number, room: number) => SVGElement[]} */
