@@ -5,7 +5,7 @@
 
 import { fetchSamples } from './api.js';
 import { byId, html, update } from './dom.js';
-import { byteRate, bytes, duration, localTime, percent, timeZone } from './format.js';
+import { byteRate, bytes, duration, localTime, percent, timeZone, unknown } from './format.js';
 
 /** @typedef {import('./api.js').Sample} Sample */
 /** @typedef {import('./api.js').State} State */
@@ -14,6 +14,8 @@ import { byteRate, bytes, duration, localTime, percent, timeZone } from './forma
  * @typedef {object} Graph The part of dygraphs' interface that the page uses.
  * @property {(options: object) => void} updateOptions
  * @property {(time: number) => number} toDomXCoord
+ * @property {() => number} getSelection
+ * @property {(row: number) => void} setSelection
  */
 
 /**
@@ -23,7 +25,7 @@ import { byteRate, bytes, duration, localTime, percent, timeZone } from './forma
  * @property {boolean} [binary] Ticks are multiples of 1024.
  */
 
-/** @typedef {{series: string, unit: Unit, graph: Graph, readout: HTMLElement}} Chart */
+/** @typedef {{series: string, unit: Unit, graph: Graph, time: HTMLElement, readout: HTMLElement}} Chart */
 
 /** @typedef {new (element: HTMLElement, data: number[][], options: object) => Graph} GraphConstructor */
 
@@ -55,8 +57,8 @@ const layout = [
   ['I/O pressure', 'io_pressure_ratio', units.ratio],
 ];
 
-// Each has enough contrast on both backgrounds. Larger clusters repeat them.
-const palette = ['#2f7ed8', '#e07b00', '#1a9e77', '#c94fb0', '#8a6fdf', '#a08a00', '#0fa3b8', '#d9534f', '#7d8a96'];
+// Each has enough contrast for a line on both backgrounds, but not for text. Larger clusters repeat them.
+const palette = ['#2f7ed8', '#c96a00', '#1a9e77', '#c94fb0', '#8a6fdf', '#a08a00', '#0b8fa1', '#d9534f', '#7d8a96'];
 const neutral = '#8894a0';
 const keptSeconds = 3600;
 const narrowestMs = 120000;
@@ -70,6 +72,8 @@ let history = { interval_seconds: 4, newest: 0, series: [], samples: [] };
 let names = [];
 /** @type {number[]} When a new primary opened, in ms since 1970. */
 let failovers = [];
+/** @type {?number} The time under the pointer, in ms since 1970. */
+let pointed = null;
 
 /** @type {(index: number) => string} */
 function colorOf(index) {
@@ -77,9 +81,9 @@ function colorOf(index) {
 }
 
 /** @type {(index: number, text: string) => HTMLElement} */
-function colored(index, text) {
-  const element = html('span', {}, text);
-  element.style.color = colorOf(index);
+function legendKey(index, text) {
+  const element = html('span', { class: 'key' }, text);
+  element.style.borderColor = colorOf(index);
   return element;
 }
 
@@ -91,18 +95,17 @@ function valuesOf(chart, sample) {
 
 /**
  * Shows the values at this time above every chart, or with null the newest values.
- * The largest come first, because not all may fit.
+ * A member without a value keeps its place, so that the charts do not move under the pointer.
  * @type {(ms: ?number) => void}
  */
 function showReadouts(ms) {
-  const sample = history.samples.find(({ time }) => time * 1000 === ms) ?? history.samples.at(-1);
+  pointed = ms;
+  const sample = ms === null ? history.samples.at(-1) : history.samples.find(({ time }) => time * 1000 === ms);
   for (const chart of charts) {
-    const values = (sample ? valuesOf(chart, sample) : [])
-      .flatMap((value, index) => value === null ? [] : [{ value, index }])
-      .sort((a, b) => b.value - a.value)
-      .map(({ value, index }) => colored(index, `${names[index]} ${chart.unit.format(value)}`));
-    const time = ms === null ? '' : html('span', {}, localTime(ms).slice(11, 19));
-    chart.readout.replaceChildren(time, ...values);
+    const values = sample ? valuesOf(chart, sample) : names.map(() => null);
+    update(chart.time, [ms === null ? '' : localTime(ms).slice(11, 19)]);
+    update(chart.readout, values.map((value, index) =>
+      legendKey(index, `${names[index]} ${value === null ? unknown : chart.unit.format(value)}`)));
   }
 }
 
@@ -186,6 +189,7 @@ function draw() {
   for (const chart of charts) {
     const rows = rowsOf(chart, from);
     const peak = Math.max(...rows.map(row => Math.max(0, ...row.slice(1).filter(Number.isFinite))));
+    const hasPointer = chart.graph.getSelection() >= 0;
     chart.graph.updateOptions({
       file: rows,
       labels: ['time', ...names.map((_, index) => `member ${index}`)],
@@ -193,12 +197,15 @@ function draw() {
       dateWindow: [from, to],
       valueRange: [0, Math.max(peak, chart.unit.least) * 1.08],
     });
+    if (hasPointer) {
+      chart.graph.setSelection(rows.findIndex(([time]) => time === pointed));
+    }
   }
   update(byId('legend'), [
-    ...names.map((name, index) => colored(index, `━ ${name}`)),
+    ...names.map((name, index) => legendKey(index, name)),
     html('span', { class: 'soft' }, `┆ new primary; times in ${timeZone(to)}`),
   ]);
-  showReadouts(null);
+  showReadouts(pointed);
 }
 
 /** @type {(news: import('./api.js').Samples) => void} */
@@ -232,11 +239,16 @@ export function startCharts() {
   // The library's legend sets a style attribute, which the page's Content-Security-Policy forbids.
   Dygraph.PLUGINS = Dygraph.PLUGINS.filter(plugin => plugin !== Dygraph.Plugins.Legend);
   charts = layout.map(([title, series, unit]) => {
-    const readout = html('small');
+    const [time, readout] = [html('time', { class: 'soft' }), html('small')];
     const plot = html('div', { class: 'plot' });
-    byId('charts').append(html('figure', {}, html('figcaption', {}, title, readout), plot));
-    return { series, unit, readout, graph: new Dygraph(plot, [[Date.now(), NaN]], optionsFor(unit)) };
+    byId('charts').append(html('figure', {}, html('figcaption', {}, title, time, readout), plot));
+    return { series, unit, time, readout, graph: new Dygraph(plot, [[Date.now(), NaN]], optionsFor(unit)) };
   });
-  range.addEventListener('change', draw);
+  // The range is kept in the address, because a browser shares no storage between the pages of two members.
+  range.value = [...range.options].find(({ value }) => location.hash === `#${value}`)?.value ?? range.value;
+  range.addEventListener('change', () => {
+    location.replace(`#${range.value}`);
+    draw();
+  });
   refresh();
 }

@@ -42,7 +42,7 @@ function setOutdated(value) {
 /** @type {(origin: ?string) => void} */
 function moveTo(origin) {
   if (origin) {
-    location.replace(`${origin}/ui`);
+    location.replace(`${origin}/ui${location.hash}`);
   }
 }
 

@@ -15,7 +15,8 @@ import { toneOf } from './overview.js';
 /** @type {(member: Member) => HTMLElement} */
 export function memberLink(member) {
   const origin = originOf(member);
-  return origin && !member.self ? html('a', { href: `${origin}/ui` }, member.name) : html('b', {}, member.name);
+  const href = `${origin}/ui${location.hash}`;
+  return origin && !member.self ? html('a', { href }, member.name) : html('b', {}, member.name);
 }
 
 /** @type {(text: string) => HTMLElement} */
