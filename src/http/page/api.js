@@ -180,11 +180,11 @@ export function originOf(member) {
 let origins = new Map();
 
 /**
- * A server that has just restarted may not know the members or their ports, so the page remembers them.
+ * The page remembers the ports, because a restarted server may lack them, and one that is being rewound guesses them.
  * @type {(state: State) => void}
  */
-export function noteMembers({ members }) {
-  if (members.length > 0) {
+export function noteMembers({ known, members }) {
+  if (known || origins.size === 0) {
     origins = new Map(members.filter(member => !member.self)
       .map(member => [member.name, originOf(member) ?? origins.get(member.name) ?? null]));
   }
