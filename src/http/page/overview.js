@@ -130,6 +130,18 @@ function problemItem(tone, problem, hint = '') {
   return html('li', { class: tone }, `${sentence(problem)} `, html('span', { class: 'soft' }, hint));
 }
 
+/** @type {(member: Member) => HTMLElement[]} */
+function hostNotes({ name, resources }) {
+  const items = [];
+  if (resources?.current && resources.starved) {
+    items.push(problemItem('warn', `The host of ${name} is starved (${resources.starved.replaceAll(',', ', ')})`));
+  }
+  if (resources?.current && resources.pending_restart) {
+    items.push(problemItem('warn', `${name} needs a restart`, 'pg_settings.pending_restart shows the settings.'));
+  }
+  return items;
+}
+
 /**
  * Only this server's health checks have hints. A check that its member's problem already names adds only the hint.
  * @type {(state: State) => HTMLElement[]}
@@ -143,6 +155,7 @@ function problemItems(state) {
       problemItem(toneOf(state, member), `${member.name}: ${member.problem}`, member.self ? hints : '')),
     ...state.problems.filter(check => !named.includes(check))
       .map(({ problem, hint }) => problemItem('warn', `${state.name}: ${problem}`, hint)),
+    ...(state.known ? state.members.flatMap(hostNotes) : []),
   ];
 }
 
