@@ -34,6 +34,7 @@ extern char *get_collation_actual_version(char collprovider, const char *collcol
 #include <csignal>
 #include <dlfcn.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/shm.h>
 #include <sys/wait.h>
 #include <system_error>
@@ -45,6 +46,7 @@ namespace {
 
 constexpr uint64 attempt_timeout_ns = UINT64CONST(5000000000);
 constexpr long trial_poll_ms = 50;
+constexpr long trial_growth_max_kb = 16L * 1024;
 
 #ifdef USE_ICU
 constexpr bool built_with_icu = true;
@@ -161,8 +163,18 @@ Attempt try_requirement(Requirement kind, const std::vector<std::string> &fields
     return {};
 }
 
-bool loads_library(const std::string &line) {
+long peak_memory_kb() {
+    rusage used = {};
+    getrusage(RUSAGE_SELF, &used);
+    return used.ru_maxrss;
+}
+
+// Two libraries may not tolerate each other, and only the end of its process frees all that a dictionary has loaded.
+bool needs_new_process(const std::vector<std::string> &lines, std::size_t next, long memory_max_kb) {
+    const std::string &line = lines[next];
     const auto kind = Requirement{line.front()};
+    if (kind == Requirement::dictionary)
+        return peak_memory_kb() > memory_max_kb;
     return kind == Requirement::preloading || (kind == Requirement::library && line.find('\t') == std::string::npos);
 }
 
@@ -189,8 +201,8 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
         progress.next++;
 }
 
-// Each library gets a new process, because two may not tolerate each other. A crash leaves no core file, and the exit
-// status is 0: a postmaster that has adopted the process would take another status for a crash.
+// A crash leaves no core file, and the exit status is 0: a postmaster that has adopted the process would take another
+// status for a crash.
 [[noreturn]] void run_trial_child(TrialProgress &progress, const std::vector<std::string> &lines) {
     for (const int number : {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT})
         (void)signal(number, [](int) { _exit(0); });
@@ -205,12 +217,13 @@ void record_attempt(TrialProgress &progress, const std::vector<std::string> &lin
         // A server does not start while its System V segment is attached, and a child may hang in a file system.
         if (shared_memory_type == SHMEM_TYPE_MMAP)
             shmdt(UsedShmemSegAddr);
+        const long memory_max_kb = peak_memory_kb() + trial_growth_max_kb;
         do {
             const std::string &line = lines[progress.next];
             progress.is_trying = true;
             record_attempt(progress, lines,
                            try_requirement(Requirement{line.front()}, os::split(line.substr(1), '\t')));
-        } while (progress.next < lines.size() && !loads_library(lines[progress.next]));
+        } while (progress.next < lines.size() && !needs_new_process(lines, progress.next, memory_max_kb));
     });
     _exit(0);
 }

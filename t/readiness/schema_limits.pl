@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Large or numerous objects neither exhaust a member's memory, nor hide a defect from the schema check.
+use strict;
+use warnings;
+use FindBin;
+use lib glob "$FindBin::Bin/../lib/*";
+use List::Util qw(max);
+use PgHaMounts;
+use PgHaSchemaHosts;
+use Test::More;
+
+my $why_not = PgHaGray::unavailable();
+plan(skip_all => $why_not) if $why_not;
+my $cluster = PgHaSchemaHosts->new(settings => "autovacuum = off\n", limit => 600);
+$cluster->start_all;
+
+# On paris, each dictionary of synonyms takes 70 to 90 MB. The dictionary "words" is tried after them.
+$cluster->enlarge_synonyms('paris');
+$cluster->hide_file('paris', 'dictionaries', 'ispell_sample.dict');
+$cluster->sql('london',
+    join('', map {"CREATE TEXT SEARCH DICTIONARY synonyms$_ (TEMPLATE = synonym, SYNONYMS = synonym_sample);"} 1 .. 3)
+    . 'CREATE TEXT SEARCH DICTIONARY words (TEMPLATE = ispell, DICTFILE = ispell_sample, AFFFILE = ispell_sample)');
+my $peak_kb = 0;
+$cluster->until_true(90, 'paris has tried all dictionaries', sub {
+    my @processes = PgHaCluster::family($cluster->postmaster('paris'));
+    $peak_kb = max($peak_kb, map { PgHaCluster::read_file("/proc/$_/status") =~ /^RssAnon:\s*(\d+)/m } @processes);
+    return $cluster->sql('london', q{SELECT detail FROM ha_fitness WHERE name = 'paris'}) =~ /"words"/;
+});
+cmp_ok($peak_kb, '>', 30_000, 'the trial loads a large dictionary');
+cmp_ok($peak_kb, '<', 150_000, '... but only one at a time');
+$cluster->sql('london', 'DROP TEXT SEARCH DICTIONARY synonyms1, synonyms2, synonyms3, words');
+$cluster->expect_defects('london', 'the defect ends with its dictionary');
+
+done_testing();
