@@ -8,6 +8,7 @@ use lib glob "$FindBin::Bin/../lib/*";
 use List::Util qw(max);
 use PgHaMounts;
 use PgHaSchemaHosts;
+use PgHaSession;
 use Test::More;
 
 my $why_not = PgHaGray::unavailable();
@@ -31,5 +32,26 @@ cmp_ok($peak_kb, '>', 30_000, 'the trial loads a large dictionary');
 cmp_ok($peak_kb, '<', 150_000, '... but only one at a time');
 $cluster->sql('london', 'DROP TEXT SEARCH DICTIONARY synonyms1, synonyms2, synonyms3, words');
 $cluster->expect_defects('london', 'the defect ends with its dictionary');
+
+# A thesaurus needs the catalogs, so its trial fails on every host.
+sub create_thesauri {
+    my ($schema) = @_;
+    my $options = 'TEMPLATE = thesaurus, DICTFILE = thesaurus_sample, DICTIONARY = english_stem';
+    return join ';', 'SET ROLE app', map {"CREATE TEXT SEARCH DICTIONARY $schema.phrases$_ ($options)"} 1 .. 130;
+}
+
+$cluster->hide_library('paris', 'cube');
+$cluster->hide_file('rome', 'zones', 'Fiji');
+$cluster->sql('london', 'CREATE EXTENSION cube; CREATE ROLE app; CREATE ROLE traveler');
+$cluster->expect_defects('london', 'paris lacks a library', 'paris missing_extension:');
+
+# The defect of rome shows that the members have checked the database again.
+my $london = $cluster->node('london');
+my $session = PgHaSession->new($cluster, "host=$london->{host} port=$london->{port} user=postgres");
+is($session->ask(create_thesauri('pg_temp'), 90), '', 'a role without grants creates temporary dictionaries');
+$cluster->sql('london', q{ALTER ROLE traveler SET timezone = 'Pacific/Fiji'});
+my @real_defects = ('paris missing_extension:', 'rome schema_fails:');
+$cluster->expect_defects('london', 'they hide no defect, and cause none', @real_defects);
+$session->leave;
 
 done_testing();

@@ -12,6 +12,7 @@ extern "C" {
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
@@ -121,6 +122,9 @@ void require_sort_order(Requirements &list, char provider, const char *collate, 
     require(list, Requirement::sort_order, {provider_text, provider == COLLPROVIDER_LIBC ? collate : locale, version});
 }
 
+// Every role may create temporary objects, and none of them survives a failover.
+bool is_of_one_session(Oid schema) { return schema >= FirstNormalObjectId && isAnyTempNamespace(schema); }
+
 // Built-in functions are left out: their libraries come with PostgreSQL.
 void read_extensions(Requirements &list) {
     for_each_row(ExtensionRelationId, [&list](CatalogRow row) {
@@ -169,6 +173,8 @@ void read_collations(Requirements &list) {
     });
     for_each_row(CollationRelationId, [&list, sorting, used](CatalogRow row) {
         const auto *collation = row.as<FormData_pg_collation>();
+        if (is_of_one_session(collation->collnamespace))
+            return;
         if (collation->collnamespace != PG_CATALOG_NAMESPACE || list_member_oid(used, collation->oid))
             require_locales(list, collation->collprovider, row.string(Anum_pg_collation_collcollate),
                             row.string(Anum_pg_collation_collctype));
@@ -187,6 +193,8 @@ void read_collations(Requirements &list) {
 void read_dictionaries(Requirements &list) {
     for_each_row(TSDictionaryRelationId, [&list](CatalogRow row) {
         const auto *dictionary = row.as<FormData_pg_ts_dict>();
+        if (is_of_one_session(dictionary->dictnamespace))
+            return;
         Oid init = InvalidOid;
         with_row(TSTemplateRelationId, TSTemplateOidIndexId, dictionary->dicttemplate,
                  [&init](CatalogRow found) { init = found.as<FormData_pg_ts_template>()->tmplinit; });
