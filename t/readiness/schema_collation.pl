@@ -86,7 +86,10 @@ my $differs = qq{rome collation_differs: has version 2.17 of the locale "$locale
 in_shop('london', 'CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;'
     . join '', map {"CREATE FOREIGN TABLE import$_ () SERVER files OPTIONS (filename 'missing$_');"} 1 .. 130);
 in_shop('london', q{CREATE INDEX late_names ON customers ((1)) WHERE name > 'm'});
-$cluster->expect_defects('london', 'the predicate of an index uses the default collation', $differs);
+$cluster->expect_defects('london', 'the predicate of an index uses the default collation',
+    'london not_checked:', 'paris not_checked:', $differs =~ s/:/,not_checked:/r);
+in_shop('london', 'DROP EXTENSION file_fdw CASCADE');
+$cluster->expect_defects('london', 'the check is whole again without those tables', $differs);
 in_shop('london', 'DROP INDEX late_names');
 $cluster->expect_defects('london', 'the defect ends with the index');
 in_shop('london', "CREATE COLLATION names (locale = '$locale'); DROP INDEX customers_name_idx;"

@@ -54,4 +54,12 @@ my @real_defects = ('paris missing_extension:', 'rome schema_fails:');
 $cluster->expect_defects('london', 'they hide no defect, and cause none', @real_defects);
 $session->leave;
 
+$cluster->sql('london', 'CREATE SCHEMA app AUTHORIZATION app;' . create_thesauri('app') . '; RESET ROLE', 90);
+$cluster->expect_defects('london', 'a full check is reported, and still finds the other defects',
+    'london not_checked: cannot check its whole schema',
+    'paris missing_extension,not_checked:',
+    'rome schema_fails,not_checked:');
+$cluster->sql('london', 'DROP SCHEMA app CASCADE');
+$cluster->expect_defects('london', 'that report ends with the dictionaries', @real_defects);
+
 done_testing();

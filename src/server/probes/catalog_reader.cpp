@@ -289,8 +289,12 @@ List *read_databases(Requirements &locales) {
 void post_requirements(const Requirements &requirements) {
     std::size_t length = 0;
     shared->scanner.list[0] = '\0';
-    for (const std::string &line : requirements)
+    shared->scanner.is_cut_short = false;
+    for (const std::string &line : requirements) {
+        const std::size_t before = length;
         length = append_line(shared->scanner.list, length, line);
+        shared->scanner.is_cut_short |= length == before;
+    }
 }
 
 } // namespace pg_ha

@@ -47,6 +47,7 @@ struct DatabaseScan {
     Instant due{};
     Instant not_before{};
     int failures = 0;
+    bool is_cut_short = false;
 };
 
 struct CatalogScans {
@@ -141,6 +142,8 @@ bool start_trial() {
             std::erase_if(all, [](const std::string &line) { return Requirement{line[0]} == Requirement::dictionary; });
         post_requirements(all);
     });
+    for (const auto &[oid, scan] : scans.databases)
+        shared->scanner.is_cut_short |= scan.is_cut_short;
     scans.trial_started_ns = boot_now_ns();
     return start_scanner(database, true);
 }
@@ -158,6 +161,7 @@ void collect_requirements(DatabaseScan &database, Duration cpu_time, Instant now
     scans.settings = std::move(settings);
     database = {std::move(own), now + rescan_interval_per_database * count,
                 has_changed ? now : now + cpu_time * scan_pause_factor * count};
+    database.is_cut_short = shared->scanner.is_cut_short;
 }
 
 // A scanner that fails has usually logged an error, so its database is scanned ever later, and gets no trial meanwhile.

@@ -25,9 +25,15 @@ enum class Requirement : char {
     foreign_table = 't', // file name
 };
 
-// The order puts each library directly before its functions. It begins with the sort orders, because the end of a long
-// list may get no result.
-using Requirements = std::set<std::string, std::less<>>;
+// The end of a long list may get no result. So the order begins with the kinds that decide an election, and ends with
+// those that ordinary roles can add at will. It puts each library directly before its functions.
+struct TrialOrder {
+    bool operator()(std::string_view one, std::string_view other) const {
+        constexpr std::string_view kinds = "aceilptds";
+        return one.front() == other.front() ? one < other : kinds.find(one.front()) < kinds.find(other.front());
+    }
+};
+using Requirements = std::set<std::string, TrialOrder>;
 
 inline std::uint32_t key_of(std::string_view line) { return crc32c(0, line.data(), line.size()); }
 

@@ -62,6 +62,7 @@ void SchemaComparison::take_report(const SchemaReport &report) {
     failures_.assign(report.failures.begin(), report.failures.begin() + report.failure_count);
     passed_.assign(report.passed.begin(), report.passed.begin() + report.pass_count);
     tried_ns_ = report.started_ns;
+    is_cut_short_ = report.is_cut_short;
     if (report.started_ns > heard_ns_)
         confirmed_ = heard_;
 }
@@ -122,6 +123,10 @@ std::vector<Finding> SchemaComparison::findings(bool standby) const {
             found.push_back(
                 {!standby && is_missing_software(defect) ? Defect::schema_fails : defect, own.finding.detail});
     }
+    if (is_cut_short_)
+        found.push_back(
+            {Defect::not_checked,
+             "cannot check its whole schema: it has too many objects, too many of them fail, or memory is short"});
     return found;
 }
 

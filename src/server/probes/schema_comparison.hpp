@@ -49,6 +49,7 @@ private:
     std::set<SchemaResult> heard_, confirmed_, agreed_;
     std::uint64_t heard_ns_ = 0;
     std::uint64_t tried_ns_ = 0;
+    bool is_cut_short_ = false;
 };
 
 } // namespace pg_ha

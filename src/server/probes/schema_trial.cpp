@@ -48,6 +48,9 @@ constexpr uint64 attempt_timeout_ns = UINT64CONST(5000000000);
 constexpr long trial_poll_ms = 50;
 constexpr long trial_growth_max_kb = 16L * 1024;
 
+// The failures of one kind of requirement leave places in the report for the later kinds.
+constexpr std::size_t failures_of_kind_max = 100;
+
 #ifdef USE_ICU
 constexpr bool built_with_icu = true;
 #else
@@ -58,6 +61,7 @@ constexpr bool built_with_icu = false;
 struct TrialProgress {
     std::atomic<std::size_t> next; // the line that is tried now
     bool is_trying;
+    std::size_t failures_of_kind; // how many failures in the report are of that line's kind
     SchemaReport report;
 };
 
@@ -174,7 +178,7 @@ bool needs_new_process(const std::vector<std::string> &lines, std::size_t next, 
     const std::string &line = lines[next];
     const auto kind = Requirement{line.front()};
     if (kind == Requirement::dictionary)
-        return peak_memory_kb() > memory_max_kb;
+        return lines[next - 1].front() != line.front() || peak_memory_kb() > memory_max_kb;
     return kind == Requirement::preloading || (kind == Requirement::library && line.find('\t') == std::string::npos);
 }
 
@@ -182,16 +186,25 @@ bool needs_new_process(const std::vector<std::string> &lines, std::size_t next, 
 // says nothing about the requirement.
 void record_attempt(TrialProgress &progress, const std::vector<std::string> &lines, const Attempt &tried) {
     SchemaReport &report = progress.report;
+    if (progress.next > 0 && lines[progress.next - 1].front() != lines[progress.next].front())
+        progress.failures_of_kind = 0;
     const std::string &line = lines[progress.next++];
     progress.is_trying = false;
     if (tried.outcome == outcome_passed) {
         if (report.pass_count < report.passed.size())
             report.passed[report.pass_count++] = key_of(line);
+        else
+            report.is_cut_short = true;
         return;
     }
     const bool lacks_resources =
         tried.outcome == ERRCODE_OUT_OF_MEMORY || tried.outcome == ERRCODE_INSUFFICIENT_RESOURCES;
-    if (!lacks_resources && report.failure_count < report.failures.size()) {
+    const bool is_full =
+        report.failure_count >= report.failures.size() || progress.failures_of_kind >= failures_of_kind_max;
+    if (lacks_resources || is_full) {
+        report.is_cut_short = true;
+    } else {
+        progress.failures_of_kind++;
         SchemaFailure &failure = report.failures[report.failure_count++];
         failure = {{key_of(line), tried.outcome}, {static_cast<std::uint8_t>(tried.defect), ""}};
         strlcpy(failure.finding.detail, shortened(tried.detail, fitness_detail_max).c_str(),
@@ -266,6 +279,7 @@ void try_requirements() {
     TrialProgress &progress = *static_cast<TrialProgress *>(memory);
     SchemaReport &report = progress.report;
     report.started_ns = boot_now_ns();
+    report.is_cut_short = shared->scanner.is_cut_short;
     const std::vector<std::string> lines = os::lines_of(shared->scanner.list.data());
     (void)signal(SIGCHLD, [](int) { SetLatch(MyLatch); });
     while (progress.next < lines.size()) {

@@ -13,10 +13,10 @@ struct SchemaFailure {
     ReadinessFinding finding;
 };
 
-// A requirement that does not fit is neither passed nor failed.
 struct SchemaReport {
     std::uint64_t started_ns; // BOOTTIME
     std::size_t pass_count, failure_count;
+    bool is_cut_short;                      // some requirement is neither passed nor failed
     std::array<std::uint32_t, 8192> passed; // sorted keys
     std::array<SchemaFailure, schema_results_max / 2> failures;
 };

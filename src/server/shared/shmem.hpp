@@ -204,6 +204,7 @@ struct ScannerJob {
 
     // What a scan has found, or what a trial shall try (probes/requirements.hpp).
     std::array<char, 256 * 1024> list;
+    bool is_cut_short; // the list lacks some requirement
 };
 
 // Databases share these bits, so a change in one may cause a needless scan of another.

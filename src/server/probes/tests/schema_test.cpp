@@ -182,6 +182,22 @@ TEST(SchemaComparison, OnlyAStandbyThatLacksSoftwareRequestsPeriodicTrials) {
     }
 }
 
+TEST(SchemaComparison, ATrialThatIsCutShortIsADefectUntilOneIsWhole) {
+    TryingMember member;
+    const auto report = std::make_unique<SchemaReport>();
+    report->is_cut_short = true;
+    member.comparison.take_report(*report);
+    EXPECT_EQ(member.defects(), std::vector{Defect::not_checked});
+    member.try_library();
+    EXPECT_TRUE(member.defects().empty());
+}
+
+TEST(Requirements, WhatAnyRoleCanAddComesLast) {
+    const std::vector<std::string> lines = {"ac", "cde", "ex", "i", "lx", "lx\tf", "lx2", "px", "tx", "dx", "sx"};
+    const Requirements ordered(lines.rbegin(), lines.rend());
+    EXPECT_EQ(std::vector<std::string>(ordered.begin(), ordered.end()), lines);
+}
+
 TEST(Requirements, AListHasWholeLinesAndStaysWithinItsSize) {
     std::array<char, 11> list{};
     std::size_t length = 0;
