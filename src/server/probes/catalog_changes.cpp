@@ -10,6 +10,8 @@ extern "C" {
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_shdepend.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -17,7 +19,6 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
-#include <algorithm>
 #include <csignal>
 
 namespace pg_ha {
@@ -31,6 +32,21 @@ bool may_change_requirement(const SharedInvalidationMessage &message) {
     const auto id = message.id;
     return id == SHAREDINVALSNAPSHOT_ID || id == PROCOID || id == COLLOID || id == TSDICTOID || id == FOREIGNTABLEREL ||
            id == DATABASEOID;
+}
+
+// Returns the bits in which a commit with these messages marks its database, or null. Nearly all DDL changes the
+// dependencies, even that of a temporary table, and it rarely adds a requirement.
+pg_atomic_uint64 *bits_for_commit(const SharedInvalidationMessage *messages, int count) {
+    pg_atomic_uint64 *bits = nullptr;
+    for (int i = 0; i < count; i++) {
+        const SharedInvalidationMessage &message = messages[i];
+        const Oid catalog = message.id == SHAREDINVALSNAPSHOT_ID ? message.sn.relId : InvalidOid;
+        if (catalog == DependRelationId || catalog == SharedDependRelationId)
+            bits = &shared->dependencies_changed;
+        else if (may_change_requirement(message))
+            return &shared->databases_changed;
+    }
+    return bits;
 }
 
 const PGPROC *find_scanner() { return BackendPidGetProc(static_cast<int>(pg_atomic_read_u32(&shared->scanner.pid))); }
@@ -53,14 +69,14 @@ const PGPROC *find_scanner() { return BackendPidGetProc(static_cast<int>(pg_atom
 
 // Nothing may allocate memory after the commit, so the messages are read before it.
 [[gnu::hot]] void request_scan_at_commit(XactEvent event) {
-    static bool has_changed = false;
+    static pg_atomic_uint64 *bits = nullptr;
     if (event == XACT_EVENT_PRE_COMMIT) {
         SharedInvalidationMessage *messages = nullptr;
         bool changes_init_file = false;
         const int count = xactGetCommittedInvalidationMessages(&messages, &changes_init_file);
-        has_changed = std::any_of(messages, messages + count, may_change_requirement);
-    } else if (event == XACT_EVENT_COMMIT && has_changed) {
-        pg_atomic_fetch_or_u64(&shared->databases_changed, database_bit(MyDatabaseId));
+        bits = bits_for_commit(messages, count);
+    } else if (event == XACT_EVENT_COMMIT && bits != nullptr) {
+        pg_atomic_fetch_or_u64(bits, database_bit(MyDatabaseId));
     }
 }
 
@@ -70,8 +86,8 @@ void request_scan_after_replay(XLogReaderState *record) {
         return;
     xl_xact_parsed_commit commit;
     ParseCommitRecord(info, reinterpret_cast<xl_xact_commit *>(XLogRecGetData(record)), &commit);
-    if (std::any_of(commit.msgs, commit.msgs + commit.nmsgs, may_change_requirement))
-        pg_atomic_fetch_or_u64(&shared->databases_changed, database_bit(commit.dbId));
+    if (pg_atomic_uint64 *bits = bits_for_commit(commit.msgs, commit.nmsgs))
+        pg_atomic_fetch_or_u64(bits, database_bit(commit.dbId));
 }
 
 // It takes no lock, because the node worker must not wait.

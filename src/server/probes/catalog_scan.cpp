@@ -38,23 +38,29 @@ constexpr int retry_doublings_max = 7;
 // A failover causes reloads, and is over by then. So is the unpacking of most packages.
 constexpr Duration trial_after_change = std::chrono::seconds(3);
 
-// Periodic trials use at most 0.2% of a core, and scans that find no change 1%.
+// Periodic trials use at most 0.2% of a core. Scans that find no change use 1%, which the databases with DDL share.
 constexpr int trial_pause_factor = 500;
 constexpr int scan_pause_factor = 100;
+
+// DDL that is likely to add a requirement, such as CREATE EXTENSION, does not wait for its database's share.
+constexpr Duration urgent_scan_pause_max = std::chrono::seconds(5);
 
 struct DatabaseScan {
     Requirements requirements;
     Instant due{};
-    Instant not_before{};
+    Instant not_before{};        // for a scan after a change of dependencies
+    Instant urgent_not_before{}; // for a scan after other DDL
+    bool has_new_ddl = false;
     int failures = 0;
     bool is_cut_short = false;
 };
 
 struct CatalogScans {
     std::map<Oid, DatabaseScan> databases;
-    Requirements locales, settings; // from shared catalogs
-    Requirements merged;            // all of the above
-    uint64 changed = ~uint64{0};    // the database_bit() of each database that needs a scan
+    Requirements locales, settings;  // from shared catalogs
+    Requirements merged;             // all of the above
+    uint64 changed = ~uint64{0};     // the database_bit() of each database that needs a scan
+    uint64 dependencies_changed = 0; // the same, if only its dependencies have changed
     Instant next_step{};
     Instant merge_due = never;
     Instant trial_due = never;
@@ -110,8 +116,12 @@ bool refresh_databases(Instant now) {
         for (int i = 0; i < list_length(listed); i++) {
             const Oid oid = list_nth_oid(listed, i);
             DatabaseScan &database = current[oid] = std::move(scans.databases[oid]);
-            if ((scans.changed & database_bit(oid)) != 0)
-                database.due = std::min(database.due, std::max(now, database.not_before));
+            if (((scans.changed | scans.dependencies_changed) & database_bit(oid)) == 0)
+                continue;
+            const bool is_urgent = (scans.changed & database_bit(oid)) != 0;
+            const Instant earliest = is_urgent ? database.urgent_not_before : database.not_before;
+            database.due = std::min(database.due, std::max(now, earliest));
+            database.has_new_ddl = true;
         }
         if (locales != scans.locales || current.size() != scans.databases.size())
             note_new_requirements(now);
@@ -119,7 +129,7 @@ bool refresh_databases(Instant now) {
         scans.locales = locales;
     });
     list_free(listed);
-    scans.changed = 0;
+    scans.changed = scans.dependencies_changed = 0;
     return true;
 }
 
@@ -159,8 +169,11 @@ void collect_requirements(DatabaseScan &database, Duration cpu_time, Instant now
     if (has_changed)
         note_new_requirements(now);
     scans.settings = std::move(settings);
-    database = {std::move(own), now + rescan_interval_per_database * count,
-                has_changed ? now : now + cpu_time * scan_pause_factor * count};
+    const int64 sharing =
+        std::ranges::count_if(scans.databases, [](const auto &entry) { return entry.second.has_new_ddl; });
+    const Duration pause = has_changed ? Duration::zero() : cpu_time * scan_pause_factor;
+    database = {std::move(own), now + rescan_interval_per_database * count, now + pause * std::max<int64>(sharing, 1),
+                now + std::min(pause, urgent_scan_pause_max)};
     database.is_cut_short = shared->scanner.is_cut_short;
 }
 
@@ -182,7 +195,8 @@ void collect_job(Instant now) {
 
 // Returns the time of the next step. A new database is due before the trial.
 Instant scan_step(Instant now) {
-    if ((!RecoveryInProgress() && !lease_holds()) || (scans.changed != 0 && !refresh_databases(now)))
+    const bool has_ddl = (scans.changed | scans.dependencies_changed) != 0;
+    if ((!RecoveryInProgress() && !lease_holds()) || (has_ddl && !refresh_databases(now)))
         return now + scan_retry;
     const auto next = std::ranges::min_element(scans.databases, {}, [](const auto &entry) { return entry.second.due; });
     if (scans.merge_due < next->second.due)
@@ -205,6 +219,7 @@ long scan_catalogs() {
         collect_job(now);
     if (scans.scanner == nullptr && pg_atomic_read_u32(&shared->scanner.pid) == 0 && now >= scans.next_step) {
         scans.changed |= pg_atomic_exchange_u64(&shared->databases_changed, 0);
+        scans.dependencies_changed |= pg_atomic_exchange_u64(&shared->dependencies_changed, 0);
         const uint64 host_stamp = current_host_stamp();
         if (scans.host_stamp != host_stamp)
             scans.trial_due = std::min(scans.trial_due, now + trial_after_change);

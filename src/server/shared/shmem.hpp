@@ -425,6 +425,8 @@ struct Shared {
     // The database_bit() of each database that needs a catalog scan. Writers: sessions and the startup process; the
     // manager worker clears it.
     pg_atomic_uint64 databases_changed;
+    // The same for DDL that has changed only dependencies, whose scan may wait longer.
+    pg_atomic_uint64 dependencies_changed;
     ScannerJob scanner;
     // The newest trial. Writer: the scanner. Reader: node worker.
     Versioned<SchemaReport> schema;
