@@ -33,7 +33,7 @@ namespace {
 constexpr Duration scan_delay = std::chrono::milliseconds(500);
 constexpr Duration scan_retry = std::chrono::seconds(2);
 constexpr Duration rescan_interval_per_database = std::chrono::minutes(5);
-constexpr int retry_doublings_max = 7;
+constexpr int retry_doublings_max = 4;
 
 // A failover causes reloads, and is over by then. So is the unpacking of most packages.
 constexpr Duration trial_after_change = std::chrono::seconds(3);
@@ -53,6 +53,7 @@ struct DatabaseScan {
     bool has_new_ddl = false;
     int failures = 0;
     bool is_cut_short = false;
+    Instant owed_since = never; // a failure postpones `due`, but not this
 };
 
 struct CatalogScans {
@@ -64,6 +65,7 @@ struct CatalogScans {
     Instant next_step{};
     Instant merge_due = never;
     Instant trial_due = never;
+    Instant trial_owed_since = never;
     uint64 trial_started_ns = 0;
     uint64 host_stamp = 0;
     BackgroundWorkerHandle *scanner = nullptr;
@@ -185,6 +187,8 @@ void collect_job(Instant now) {
     const bool is_listed = database != scans.databases.end();
     if (job.is_trial)
         scans.trial_due = now + std::max(trial_interval, cpu_time * trial_pause_factor);
+    if (job.is_trial && job.cpu_ns != 0)
+        scans.trial_owed_since = never;
     if (is_listed && job.cpu_ns == 0) {
         database->second.due = now + scan_retry * (1 << std::min(database->second.failures++, retry_doublings_max));
         scans.trial_due = job.is_trial ? now + scan_retry : scans.trial_due;
@@ -205,6 +209,19 @@ Instant scan_step(Instant now) {
         return now + scan_delay;
     const bool started = scans.trial_due < next->second.due ? start_trial() : start_scanner(next->first, false);
     return started ? now : now + scan_retry;
+}
+
+// The node worker judges this time, so that it also notices a manager worker that hangs.
+void publish_scan_progress(Instant now) {
+    if (scans.trial_due <= now)
+        scans.trial_owed_since = std::min(scans.trial_owed_since, now);
+    Instant current = std::min(now, scans.trial_owed_since);
+    for (auto &[oid, scan] : scans.databases) {
+        if (scan.due <= now)
+            scan.owed_since = std::min(scan.owed_since, now);
+        current = std::min(current, scan.owed_since);
+    }
+    pg_atomic_write_u64(&shared->schema_current_ns, std::chrono::nanoseconds(current.time_since_epoch()).count());
 }
 
 } // namespace
@@ -228,6 +245,7 @@ long scan_catalogs() {
             scans.trial_due = std::min(scans.trial_due, now);
         scans.next_step = scan_step(now);
     }
+    publish_scan_progress(now);
     return std::chrono::ceil<std::chrono::milliseconds>(scan_delay).count();
 }
 

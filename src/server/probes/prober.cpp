@@ -46,6 +46,8 @@ bool is_stalled_primary(const MemberStatus &row) {
     return row.is_primary && !row.self && !row.report.local.in_recovery && row.fitness && row.fitness->flush_unproven;
 }
 
+Instant instant_in(pg_atomic_uint64 *time_ns) { return Instant{std::chrono::nanoseconds(pg_atomic_read_u64(time_ns))}; }
+
 } // namespace
 
 // Nothing here can raise: the calls into PostgreSQL read shared memory.
@@ -55,7 +57,11 @@ void Prober::update(const Status &status, bool stopping) {
     const uint64 flush = wal_flush_in_progress();
     flushes_.observe(flush != 0 ? std::optional(flush) : std::nullopt, now);
     readiness_.update(status, now);
-    if (stopping || (RecoveryInProgress() && !HotStandbyActive())) {
+    const bool is_closed = stopping || (RecoveryInProgress() && !HotStandbyActive());
+    // The status already shows a closed server and a fenced primary, and the manager worker reports a lack of slots.
+    const bool is_excused = is_closed || (!RecoveryInProgress() && !lease_holds());
+    deadline_.update(now, is_excused ? now : instant_in(&shared->no_worker_slot_ns));
+    if (is_closed) {
         files_.reset();
         postmaster_.reset();
         addresses_.clear();
@@ -149,6 +155,11 @@ Probes Prober::results(bool standby) const {
         probes.findings.push_back(
             {Defect::logins_fail, "cannot apply the cluster's login rules: check the server log"});
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
+    if (deadline_.is_missed(readiness_.checked_at()))
+        probes.findings.push_back({Defect::not_checked, "is late with its readiness checks: a worker fails or hangs"});
+    if (deadline_.is_missed(instant_in(&shared->schema_current_ns)))
+        probes.findings.push_back(
+            {Defect::not_checked, "is late with its schema check: the pg_ha scanner fails, or waits for a lock"});
     probes.flush_time = flushes_.finished();
     probes.ignored = ignored_defects();
     probes.keeps_slots = guc_refuse_slot_loss && !outside_board().own().logical_slots.at_risk.empty();

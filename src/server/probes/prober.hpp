@@ -5,6 +5,7 @@
 // Must never: wait for a probe, or report a finding about a server that is starting or stopping.
 #pragma once
 
+#include "check_deadline.hpp"
 #include "collation_memory.hpp"
 #include "connection_probes.hpp"
 #include "file_probes.hpp"
@@ -47,6 +48,7 @@ private:
     ReadinessWatch readiness_;
     SchemaComparison schema_;
     CollationMemory collations_;
+    CheckDeadline deadline_;
     std::uint32_t schema_version_ = 0;
 
     std::chrono::duration<double> wal_stall_{0};

@@ -40,10 +40,7 @@ constexpr uint64 usual_interval_ns = 10 * config::second_ns;
 // After a start, a reload or a finding. A failover causes reloads, and is over before this time has passed.
 constexpr uint64 short_interval_ns = 3 * config::second_ns;
 
-// The worker has failed, and has logged why.
-constexpr uint64 interval_after_failure_ns = 60 * config::second_ns;
-
-// How long checks may be missing before that is a defect. Parallel queries and errors usually end by themselves.
+// How long checks may be missing before that is a defect. Parallel queries usually end by themselves.
 constexpr uint64 slot_timeout_ns = 10 * config::second_ns;
 constexpr uint64 transient_timeout_ns = 600 * config::second_ns;
 
@@ -81,6 +78,7 @@ void report_missing_checks(const char *reason) {
 
 void note_missing_slot(uint64 since_ns, uint64 now) {
     static uint64 parallel_seen_ns = 0;
+    pg_atomic_write_u64(&shared->no_worker_slot_ns, now);
     if (has_parallel_worker())
         parallel_seen_ns = now;
     if (now - since_ns > (parallel_seen_ns >= since_ns ? transient_timeout_ns : slot_timeout_ns))
@@ -125,18 +123,12 @@ long schedule_checks() {
     static uint64 launched_ns = 0;
     static uint64 no_slot_since_ns = UINT64_MAX;
     static TimestampTz reloaded_at = 0;
-    static int failures = 0;
     if (!shared->fence.is_armed())
         return scheduler_tick_ms;
     if (collect_worker(&handle)) {
         const ReadinessReport report = newest_report();
-        failures = report.taken_ns < launched_ns ? failures + 1 : 0;
-        if (failures * interval_after_failure_ns > transient_timeout_ns)
-            report_missing_checks("their worker fails");
-        if (failures > 1)
-            due_ns = launched_ns + interval_after_failure_ns;
-        else
-            due_ns = launched_ns + (report.suspected != 0 ? short_interval_ns : usual_interval_ns);
+        const bool has_finding = report.taken_ns >= launched_ns && report.suspected != 0;
+        due_ns = launched_ns + (has_finding ? short_interval_ns : usual_interval_ns);
     }
     if (handle != nullptr)
         return scheduler_tick_ms;

@@ -432,9 +432,13 @@ struct Shared {
     Versioned<SchemaReport> schema;
     // A trial must start after this time (BOOTTIME). Writer: node worker. Reader: manager worker.
     pg_atomic_uint64 trial_wanted_ns;
+    // The scans and trials that were due before this time (BOOTTIME) are done. Writer: manager worker. Reader: node worker.
+    pg_atomic_uint64 schema_current_ns;
 
     // -- readiness.  Writer: the readiness worker, or the manager worker while there is none.  Reader: node worker.
     Versioned<ReadinessReport> readiness;
+    // When the readiness worker has last found no worker slot (BOOTTIME). Writer: manager worker. Reader: node worker.
+    pg_atomic_uint64 no_worker_slot_ns;
     // When a router with the router key has last got this member's status (BOOTTIME); 0: never.  Writers: status streams.
     pg_atomic_uint64 router_seen_ns;
     // 1: the primary acknowledges commits that do not wait for the write quorum.  Writer: node worker.
