@@ -27,4 +27,16 @@ for my $case ([qw(scanner pg_ts_template schema)], [qw(readiness pg_hba_file_rul
     $cluster->poll('london', $defects, '', 'the defect ends with the lock', 60);
 }
 $session->leave;
+
+# A changed file needs a trial start, which cannot clear its directory.
+my $leftover = $cluster->state_directory('london') . '/config_trial';
+mkdir $leftover or die "mkdir: $!\n";
+PgHaCluster::write_file("$leftover/file", '');
+chmod 0500, $leftover or die "chmod: $!\n";
+my $settings = $cluster->data('london') . '/postgresql.conf';
+PgHaCluster::write_file($settings, PgHaCluster::read_file($settings) . "work_mem = '5MB'\n");
+$cluster->poll('london', $defects, qr/\A[{]not_checked[}] cannot check its next start/,
+    'a trial start that cannot run is reported', 60);
+chmod 0700, $leftover or die "chmod: $!\n";
+$cluster->poll('london', $defects, '', 'one that passes is no defect', 60);
 done_testing();

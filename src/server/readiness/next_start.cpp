@@ -65,12 +65,12 @@ void check_next_start(Round &round) {
             config::try_start(lines);
         round.report.startable_files = files;
         check_membership(lines);
-    } catch (const config::TrialTimeout &) {
-        return; // the next check tries again
+    } catch (const config::TrialTimeout &timeout) {
+        round.add(Defect::not_checked, std::string("cannot check its next start: ") + timeout.what());
     } catch (const config::Refusal &refusal) {
         round.add(Defect::would_not_start, std::string("would not start again: ") + refusal.what(), refusal.detail);
-    } catch (const std::system_error &) {
-        return; // the trial needs disk space, which has its own probe
+    } catch (const std::system_error &error) {
+        round.add(Defect::not_checked, "cannot check its next start: " + error.code().message(), error.what());
     }
 }
 

@@ -3,7 +3,7 @@
 // The readiness checks (docs/health.md) test what only the next failover or start would need. A short-lived worker runs
 // them, so they may block and fail.
 //
-// Must never report a timeout or an overloaded server as a defect.
+// Must never take a timeout or an overloaded server for a failed check. At most, the check has no result.
 #pragma once
 
 namespace pg_ha::readiness {
