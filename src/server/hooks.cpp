@@ -303,6 +303,7 @@ void on_subtransaction_event(SubXactEvent event, SubTransactionId own, SubTransa
     end_nested_database_command(event);
     after_caught_error(event);
     release_row_locks(event, own);
+    join_at_subtransaction_end(event, own);
 }
 
 // ---- WAL replay, through the table of resource managers ----

@@ -46,7 +46,8 @@ sub is_refused {
 }
 
 # ---- data that arrives after the check ----
-like(psql('paris', 'postgres', "$join; CREATE TABLE late AS SELECT 1"), qr/restarts to join/, 'the check passes');
+like(psql('paris', 'postgres', "BEGIN; $join; SAVEPOINT s; ROLLBACK TO s; CREATE TABLE late AS SELECT 1; COMMIT"),
+    qr/restarts to join/, 'the check passes, and the rollback to a later savepoint withdraws nothing');
 $cluster->wait_log('paris', qr/given_up: the server has user data now/, 'the stopped server is checked again');
 is_old_server($cluster, 'paris', '... and starts as before');
 is($cluster->sql('paris', 'TABLE late'), 1, '... with its data');
@@ -99,7 +100,9 @@ chmod 0400, $cluster->data('paris') . '/postgresql.auto.conf';
 is_refused($join, 'cannot write .*postgresql.auto.conf', 'a configuration file that it could not write');
 chmod 0600, $cluster->data('paris') . '/postgresql.auto.conf';
 
-psql('paris', 'postgres', 'BEGIN', $join, 'ROLLBACK');
+like(psql('paris', 'postgres', 'BEGIN', 'SAVEPOINT s', $join, 'ROLLBACK TO s', 'COMMIT', 'SELECT 7 FROM pg_sleep(1)'),
+    qr/restarts to join.*^7$/ms, 'after the rollback to an earlier savepoint, the commit restarts nothing');
+like(psql('paris', 'postgres', 'BEGIN', $join, 'ROLLBACK'), qr/restarts to join/, '... and no request is left');
 $cluster->stop('paris');
 $cluster->start('paris');
 is_old_server($cluster, 'paris', 'a rollback withdraws the request');

@@ -72,6 +72,7 @@ constexpr const char *extension_files_query =
 
 enum class JoinCall { none, called, committed };
 JoinCall join_call = JoinCall::none;
+SubTransactionId join_subtransaction = InvalidSubTransactionId;
 
 void begin_setup_call() {
     require_library();
@@ -204,6 +205,12 @@ void require_may_join() {
         enable_timeout_after(timeout, join_answer_ms);
 }
 
+// A subtransaction that began later than `own`, and before its end, is a part of it.
+void join_at_subtransaction_end(SubXactEvent event, SubTransactionId own) {
+    if (join_call == JoinCall::called && event == SUBXACT_EVENT_ABORT_SUB && own <= join_subtransaction)
+        join_at_transaction_end(XACT_EVENT_ABORT);
+}
+
 } // namespace pg_ha
 
 Datum ha_invite(PG_FUNCTION_ARGS) {
@@ -257,6 +264,7 @@ Datum ha_join(PG_FUNCTION_ARGS) {
     SPI_connect();
     execute("CHECKPOINT"); // removes the files of dropped tables
     join_call = JoinCall::called;
+    join_subtransaction = GetCurrentSubTransactionId();
     const char *warnings = run_prepare(
         "join the cluster", "join",
         {"--hosts", hosts, "--node-name", guc_node_name, "--advertise-address", palloced_result(advertised_host),
