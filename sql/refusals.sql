@@ -5,6 +5,7 @@ SELECT ha_status();
 -- This database was made by a user, so no call can join.  All refusals are reported together.
 SELECT ha_join('no invitation', 'db1');
 SELECT ha_join(NULL, '');
+SELECT ha_join(repeat('x', 200000), 'db1');
 CREATE ROLE regress_ha_granted;
 GRANT EXECUTE ON FUNCTION ha_invite, ha_join TO regress_ha_granted;
 SET ROLE regress_ha_granted;

@@ -93,7 +93,7 @@ is_refused(join_statement($cluster, "${invitation}0"), 'password authentication 
 # The size of a database is that of its files.
 my $sparse = $cluster->data('london') . '/base/1/99999';
 $cluster->must_run('truncate', '-s', '8T', $sparse);
-is_refused($join, 'not enough space', 'too little disk space');
+is_refused($join, 'not enough space.*HINT:  For --tablespace-mapping, run "pg_hactl join"', 'too little disk space');
 unlink $sparse;
 
 chmod 0400, $cluster->data('paris') . '/postgresql.auto.conf';

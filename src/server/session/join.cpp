@@ -52,7 +52,8 @@ namespace pg_ha {
 namespace {
 
 constexpr std::chrono::minutes prepare_timeout{5};
-constexpr int join_answer_ms = 200; // for the client to get its result before the restart
+constexpr std::size_t argument_bytes_max = 100000; // Linux limits each variable of a program to 128 kB
+constexpr int join_answer_ms = 200;                // for the client to get its result before the restart
 
 // Not what belongs to an extension, or to another object.
 constexpr const char *user_object_query =
@@ -87,6 +88,26 @@ const char *first_value(const char *query) {
     return value != nullptr ? value : "";
 }
 
+// The refusals are those of pg_hactl, and some name its options. Empty if `refusal` names none.
+const char *hint_for_options(const char *refusal) {
+    static constexpr std::pair<const char *, const char *> replacements[] = {
+        {"--node-name", "set pg_ha.node_name in postgresql.conf, and restart the server"},
+        {"--advertise-address", "set pg_ha.advertise_address in postgresql.conf, and restart the server"},
+        {"--port", "set port in postgresql.conf, and restart the server"},
+        {"--peer-port", "set pg_ha.port in postgresql.conf, and restart the server"},
+        {"--http-port", "set pg_ha.http_port in postgresql.conf, and restart the server"},
+        {"-c ", "put the setting into postgresql.conf, and restart the server"},
+        {"--source", "run \"pg_hactl join\", because SQL has no such parameter"},
+        {"--tablespace-mapping", "run \"pg_hactl join\", because SQL has no such parameter"},
+    };
+    const char *hint = "";
+    for (const auto &[option, advice] : replacements)
+        if (strstr(refusal, option) != nullptr)
+            hint = psprintf("%s%sFor %.*s, %s.", hint, hint[0] == '\0' ? "" : " ",
+                            static_cast<int>(strcspn(option, " ")), option, advice);
+    return hint;
+}
+
 // Returns the output of "pg_hactl prepare ...". The shell parses none of the values, which follow their options.
 char *run_prepare(const char *action, const char *command, std::initializer_list<const char *> values,
                   const char *invitation = "") {
@@ -103,6 +124,9 @@ char *run_prepare(const char *action, const char *command, std::initializer_list
             variables.push_back(name + "=" + argument);
             line += " \"$" + name + "\"";
         }
+        for (const std::string &variable : variables)
+            if (variable.size() > argument_bytes_max)
+                throw std::runtime_error("an argument is too long");
         const std::optional<ShellResult> result = run_shell_to_end(line + " </dev/null", variables, prepare_timeout);
         if (!result)
             throw std::runtime_error("pg_hactl did not finish in time");
@@ -113,10 +137,11 @@ char *run_prepare(const char *action, const char *command, std::initializer_list
     constexpr std::string_view prefix = "pg_hactl: error: ";
     if (char *start = has_failed ? strstr(output, prefix.data()) : nullptr) // after the warnings
         output = start + prefix.size();
+    const char *hint = has_failed && !failure.failed ? hint_for_options(output) : "";
     if (failure.failed || has_failed)
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot %s", action),
                         errdetail_internal("%s", failure.failed ? failure.text : output),
-                        errhint("Where this names an option of pg_hactl, set that parameter in postgresql.conf.")));
+                        hint[0] != '\0' ? errhint("%s", hint) : 0));
     return output;
 }
 
