@@ -23,14 +23,18 @@ std::string find_user_data(const std::string &data, const std::string &ignored) 
     if (!os::exists(root / "base"))
         return "";
     const std::string ignored_list = "," + ignored + ",";
+    const auto is_listed = [&ignored_list](const std::string &entry) {
+        return ignored_list.find("," + entry + ",") != std::string::npos;
+    };
     for (const std::string &name : os::entries(root / "base")) {
         const std::filesystem::path database = "base/" + name;
         if (oid_in(name) >= first_normal_oid)
             return database;
         for (const std::string &file : os::entries(root / database)) {
             std::string relation = database / std::to_string(oid_in(file));
-            if (oid_in(file) >= first_normal_oid ? ignored_list.find("," + relation + ",") == std::string::npos
-                                                 : file == large_objects_file && os::size_of(root / relation) > 0)
+            const bool must_be_empty = file == large_objects_file || is_listed(relation + ":empty");
+            if (must_be_empty ? os::size_of(root / relation) > 0
+                              : oid_in(file) >= first_normal_oid && !is_listed(relation))
                 return relation;
         }
     }

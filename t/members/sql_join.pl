@@ -56,6 +56,17 @@ $cluster->until_true(20, 'ha_status() reports the failure',
 $cluster->sql('paris', 'DROP TABLE late');
 end_short_form();
 
+# ---- rewritten catalogs are no user data, but a large object in them is ----
+my $refusals_logged = () = $cluster->log_text('paris') =~ /given_up: the server has user data now/g;
+psql('paris', 'postgres', 'VACUUM FULL pg_class, pg_description, pg_largeobject');
+like(psql('paris', 'postgres', "$join; SELECT lo_from_bytea(7, 'x')"), qr/restarts to join/, 'the check passes');
+$cluster->until_true(60, 'the late large object is found',
+    sub { (() = $cluster->log_text('paris') =~ /given_up: the server has user data now/g) > $refusals_logged });
+is_old_server($cluster, 'paris', '... and the old server starts');
+$cluster->until_true(20, 'ha_status() reports that failure',
+    sub { psql('paris', 'postgres', 'SELECT ha_status()') =~ /NOTICE: .*ha_join\(\) has failed.*user data/ });
+psql('paris', 'postgres', 'SELECT lo_unlink(7)', 'VACUUM FULL pg_largeobject');
+
 # ---- refusals ----
 $cluster->sql('paris', 'CREATE ROLE operator; GRANT EXECUTE ON FUNCTION ha_join TO operator');
 is_refused("SET ROLE operator; $join", 'must be superuser', 'a grant is not enough');

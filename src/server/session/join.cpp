@@ -66,10 +66,12 @@ constexpr const char *user_object_query =
     "  WHERE (d.classid, d.objid) = (o.classid, o.objid) AND deptype IN ('e', 'i', 'a'))"
     " UNION ALL (SELECT 'large object ' || oid FROM pg_largeobject_metadata) ORDER BY 1 LIMIT 1";
 
+// Also this database's catalogs, whose files get numbers like those of user tables from a VACUUM FULL.
 constexpr const char *extension_files_query =
     "WITH RECURSIVE own(oid) AS (SELECT oid FROM pg_extension WHERE extname = 'pg_ha'"
     " UNION SELECT objid FROM pg_depend JOIN own ON refobjid = oid WHERE deptype IN ('e', 'i', 'a'))"
-    " SELECT string_agg(pg_relation_filepath(oid), ',') FROM own JOIN pg_class USING (oid)";
+    " SELECT string_agg(pg_relation_filepath(oid) || CASE relname WHEN 'pg_largeobject' THEN ':empty' ELSE '' END, ',')"
+    " FROM pg_class WHERE oid IN (TABLE own) OR oid < 16384 AND pg_relation_filenode(oid) >= 16384";
 
 enum class JoinCall { none, called, committed };
 JoinCall join_call = JoinCall::none;
