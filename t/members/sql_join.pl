@@ -170,6 +170,9 @@ unlike($cluster->log_text($_), $secrets, "the log of $_ has no secret") for qw(l
 like($cluster->log_text('paris'), qr/statement: SELECT ha_join/, 'control: it has the statements');
 unlike(PgHaCluster::read_file($cluster->state_directory('paris') . '/rejoin'), $secrets, 'nor has the journal');
 
+# All of its peers are on this host, so it need not listen elsewhere.
+$cluster->init('rome');
+$cluster->write_node_settings('rome', map { $_ => undef } qw(pg_ha.listen_addresses pg_ha.advertise_address));
 start_empty_server($cluster, 'rome');
 like(psql('rome', 'postgres', 'SELECT ha_bootstrap()'), qr/\AERROR: .*is in a cluster already/s,
     'a server with a name of its own starts no second cluster');
@@ -177,5 +180,7 @@ psql('rome', 'postgres', q{ALTER SYSTEM SET pg_ha.peers = ''}, 'SELECT pg_reload
 $cluster->poll('rome', 'SHOW pg_ha.peers', '', 'it forgets its peers');
 like(psql('rome', 'postgres', 'SELECT ha_bootstrap()'), qr/bootstrapped/, 'then it does');
 like(psql('rome', 'postgres', $join), qr/ERROR: .*belongs to another cluster/, 'a member joins no other cluster');
+like(psql('rome', 'postgres', 'SELECT ha_invite() IS NULL'),
+    qr/^pg_ha[.]advertise_address = '\S+'\npg_ha[.]listen_addresses = '[*]'$/m, 'ha_invite() prints valid lines');
 
 done_testing();

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The README's settings and SQL, as printed, make a cluster of three Debian hosts. It survives the loss of its primary,
-# which is rewound. After the first restart, the user runs only psql, and the servers run pg_hactl prepare.
+# which is rewound. The hint for a forgotten line works as printed. After the restarts, the user runs psql, and the
+# servers run pg_hactl prepare.
 use strict;
 use warnings;
 use FindBin;
@@ -38,12 +39,25 @@ sub wait_for {
     return like($found, $expected, $what) || BAIL_OUT(log_of($host));
 }
 
+sub append_to { return PgHaCluster::append($hosts->path($_[0], "/etc/postgresql/$major/main/$_[1]"), "$_[2]\n"); }
+
+sub follow_hint {
+    my ($host, $call, $cause) = @_;
+    my $answer = psql($host, "BEGIN; CREATE EXTENSION pg_ha; SELECT $call; ROLLBACK;");
+    like($answer, qr/ERROR: .*: \Q$cause\E/, "$host: $cause");
+    my ($line) = $answer =~ /^HINT: .*restart the server: (.*)$/m or BAIL_OUT($answer);
+    append_to($host, 'postgresql.conf', $line);
+    return is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "... and it restarts with the hint's line");
+}
+
+my %forgotten = (db1 => qr/^\S*listen_addresses.*/m, db2 => qr/^pg_ha[.]listen_addresses.*/m, db3 => qr/(?!)/);
 for my $host (qw(db1 db2 db3)) {
     $hosts->build($host, $major, $host eq 'db1' ? 'first' : 'other');
-    PgHaCluster::append($hosts->path($host, "/etc/postgresql/$major/main/postgresql.conf"),
-        PgHaManual::settings_of(@section));
+    append_to($host, 'postgresql.conf', PgHaManual::settings_of(@section) =~ s/$forgotten{$host}//gr);
     is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "$host restarts with the README's settings");
 }
+follow_hint('db1', 'ha_bootstrap()', "$_ is not set") for qw(listen_addresses pg_ha.listen_addresses);
+follow_hint('db2', "ha_join('')", 'pg_ha.listen_addresses is not set');
 
 psql('db1', 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
 my $output = psql('db1', $on_first);

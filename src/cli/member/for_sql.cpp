@@ -49,8 +49,11 @@ void write_first_settings(const LocalServer &server, const std::string &conninfo
     settings.insert(missing.extract("wal_keep_size"));
     const std::string file = server.directory + "/postgresql.auto.conf";
     write_configuration(file, edit_settings(os::read_for_edit(file), missing_settings(server, settings)));
+    // A member has no default address, and would go on advertising localhost.
+    if (missing.contains("pg_ha.listen_addresses") && server.setting("pg_ha.advertise_address").value_or("").empty())
+        missing["pg_ha.advertise_address"] = host_name();
     if (!missing.empty())
-        std::cerr << "A member needs these lines in postgresql.conf, and a restart:" << listed(missing) << "\n";
+        std::cerr << "A member needs these lines in postgresql.conf, and a restart:\n" << edit_settings("", missing);
 }
 
 int prepare_invitation(const LocalServer &server, const std::vector<std::string> &networks, bool is_first) {

@@ -81,6 +81,8 @@ PG_FUNCTION_INFO_V1(ha_bootstrap);
 Datum ha_bootstrap(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     check_preconditions();
+    require_listening("bootstrap a cluster", "listen_addresses");
+    require_listening("bootstrap a cluster", "pg_ha.listen_addresses");
     check_peers();
     store_default_identity();
     const Reply reply = ask_node_worker(mailbox::Bootstrap{});

@@ -24,6 +24,7 @@
 #include "shared/shell.hpp"
 #include "shared/standing.hpp"
 #include "spi.hpp"
+#include "start/default_identity.hpp"
 #include "start/restart.hpp"
 
 extern "C" {
@@ -200,6 +201,7 @@ void require_may_join() {
     if (RecoveryInProgress())
         ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("cannot join a cluster on a standby"),
                         errhint("\"pg_hactl join\" adds a standby of the cluster, which keeps its data.")));
+    require_listening("join a cluster", "pg_ha.listen_addresses"); // the join itself sets listen_addresses
     if (is_join_requested())
         ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("this server is about to join a cluster already")));
     if (const Failure failure = run_cpp([] { make_state_directory(state_directory()); }); failure.failed)

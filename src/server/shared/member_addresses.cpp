@@ -165,6 +165,11 @@ std::string own_host_in_peers() {
     return "";
 }
 
+bool has_peer_on_other_host() {
+    return std::ranges::any_of(parse_peers(guc_peers, 7432).value_or(std::vector<Endpoint>{}),
+                               [](const Endpoint &peer) { return !is_own_endpoint(peer, peer.port); });
+}
+
 std::string find_running_peer(const std::string &peers) {
     for (const Endpoint &peer : parse_peers(peers, 7432).value_or(std::vector<Endpoint>{}))
         if (!is_own_endpoint(peer, guc_port) && probe_member(peer) == OtherMembers::running)

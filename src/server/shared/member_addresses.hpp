@@ -50,6 +50,7 @@ PeerAccess read_peers();
 
 std::string advertised_host();
 std::string own_host_in_peers(); // empty: none; blocks for name lookups
+bool has_peer_on_other_host();   // blocks likewise
 bool listens_everywhere();       // the first of pg_ha.listen_addresses names no host
 
 } // namespace pg_ha

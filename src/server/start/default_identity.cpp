@@ -5,6 +5,7 @@
 #include "net/host_name.hpp"
 
 #include "shared/entry.hpp"
+#include "shared/errcodes.hpp"
 #include "shared/guc.hpp"
 #include "shared/member_addresses.hpp"
 #include "shared/standing.hpp"
@@ -42,6 +43,17 @@ void set_default_identity() {
     });
     if (failure.failed)
         ereport(LOG, (errmsg("pg_ha: could not choose this server's name and address: %s", failure.text)));
+}
+
+void require_listening(const char *action, const char *setting) {
+    if (guc_find(setting)->source != PGC_S_DEFAULT || guc_find(address_setting)->source > PGC_S_DYNAMIC_DEFAULT)
+        return;
+    bool is_needed = false;
+    (void)run_cpp([&is_needed] { is_needed = has_peer_on_other_host(); });
+    if (is_needed)
+        ereport(ERROR, (errcode(errcode_not_configured), errmsg("cannot %s: %s is not set", action, setting),
+                        errdetail("This server listens only on localhost, but pg_ha.peers lists other hosts."),
+                        errhint("Add this line to postgresql.conf, and restart the server: %s = '*'", setting)));
 }
 
 void store_default_identity() {

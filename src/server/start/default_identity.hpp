@@ -11,4 +11,7 @@ void set_default_identity(); // from _PG_init
 // Writes the defaults that are in use to postgresql.auto.conf. It may raise an ERROR.
 void store_default_identity();
 
+// Raises an ERROR if this setting for listening was forgotten on a server that relies on the default address.
+void require_listening(const char *action, const char *setting);
+
 } // namespace pg_ha
