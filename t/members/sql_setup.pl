@@ -53,10 +53,12 @@ sub follow_hint {
 my %forgotten = (db1 => qr/^\S*listen_addresses.*/m, db2 => qr/^pg_ha[.]listen_addresses.*/m, db3 => qr/(?!)/);
 for my $host (qw(db1 db2 db3)) {
     $hosts->build($host, $major, $host eq 'db1' ? 'first' : 'other');
+    append_to($host, 'postgresql.conf', "shared_preload_libraries = 'auto_explain'") if $host eq 'db1';
     append_to($host, 'postgresql.conf', PgHaManual::settings_of(@section) =~ s/$forgotten{$host}//gr);
     is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "$host restarts with the README's settings");
 }
 follow_hint('db1', 'ha_bootstrap()', "$_ is not set") for qw(listen_addresses pg_ha.listen_addresses);
+follow_hint('db1', 'ha_bootstrap()', 'pg_ha has replaced auto_explain');
 follow_hint('db2', "ha_join('')", 'pg_ha.listen_addresses is not set');
 
 psql('db1', 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
@@ -82,6 +84,7 @@ wait_for('db1', $is_whole, qr/\At$/, 'the cluster has three voters');
 manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
 is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")
     for qw(db2 db3);
+is(psql($_, 'SHOW shared_preload_libraries'), "auto_explain, pg_ha\n", "$_ has db1's libraries") for qw(db1 db2 db3);
 
 my $doctor = $hosts->run('db2', 'pg_hactl doctor')->{text};
 like($doctor, qr/^ok +rewind .*^\d+ to fix$/ms, 'doctor runs its checks');

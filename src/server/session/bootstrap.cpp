@@ -17,6 +17,7 @@
 #include "shared/guc.hpp"
 #include "shared/member_addresses.hpp"
 #include "shared/standing.hpp"
+#include "spi.hpp"
 #include "start/default_identity.hpp"
 
 extern "C" {
@@ -51,6 +52,21 @@ void check_preconditions() {
                          "join by themselves.")));
 }
 
+// A line that was appended for pg_ha replaces the site's list, which stops its jobs and its auditing without a message.
+void check_site_libraries() {
+    if (guc_replication_conninfo[0] != '\0') // pg_hactl or an administrator has set this server up
+        return;
+    SPI_connect();
+    const char *dropped = first_value("SELECT setting FROM pg_catalog.pg_file_settings WHERE name = 'shared_preload_libraries'"
+                                      " AND setting <> '' AND pg_catalog.strpos(setting, 'pg_ha') = 0"
+                                      " AND pg_catalog.current_setting('shared_preload_libraries') = 'pg_ha' ORDER BY seqno DESC LIMIT 1");
+    if (dropped[0] != '\0')
+        ereport(ERROR, (errcode(errcode_not_configured), errmsg("cannot bootstrap a cluster: pg_ha has replaced %s in shared_preload_libraries", dropped),
+                        errdetail("Only the last line for that setting counts. If you no longer need those libraries, remove their line."),
+                        errhint("Change the line for pg_ha to this, and restart the server: shared_preload_libraries = '%s, pg_ha'", dropped)));
+    SPI_finish();
+}
+
 // pg_hactl restore has stopped the old cluster's servers, but its witness still answers.
 void check_peers() {
     if (strcmp(application_name, restore_application_name) == 0)
@@ -83,6 +99,7 @@ Datum ha_bootstrap(PG_FUNCTION_ARGS) {
     check_preconditions();
     require_listening("bootstrap a cluster", "listen_addresses");
     require_listening("bootstrap a cluster", "pg_ha.listen_addresses");
+    check_site_libraries();
     check_peers();
     store_default_identity();
     const Reply reply = ask_node_worker(mailbox::Bootstrap{});

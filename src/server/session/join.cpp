@@ -84,13 +84,6 @@ void begin_setup_call() {
         LockSharedObject(ExtensionRelationId, InvalidOid, 0, ExclusiveLock);
 }
 
-// Empty if there is no row.
-const char *first_value(const char *query) {
-    execute(query);
-    const char *value = SPI_processed == 0 ? nullptr : SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-    return value != nullptr ? value : "";
-}
-
 // The refusals are those of pg_hactl, and some name its options. Empty if `refusal` names none.
 const char *hint_for_options(const char *refusal) {
     static constexpr std::pair<const char *, const char *> replacements[] = {

@@ -24,4 +24,11 @@ inline void execute(const char *statement) {
         elog(ERROR, "could not execute \"%s\": %s", statement, SPI_result_code_string(status));
 }
 
+// Likewise. Empty if there is no row.
+inline const char *first_value(const char *query) {
+    execute(query);
+    const char *value = SPI_processed == 0 ? nullptr : SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+    return value != nullptr ? value : "";
+}
+
 } // namespace pg_ha
