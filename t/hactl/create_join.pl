@@ -99,6 +99,9 @@ $ctl->says(0, qr{^healthy: primary london, .* 3 voters}m, 'the next run makes th
 note_process('rome');
 $ctl->says(0, qr{is a member of a cluster already.*^healthy}ms, 'join again', join_of('rome'));
 is(ask('rome', 'SELECT id FROM precious'), 42, 'it has the data');
+my $limits = q{SELECT string_agg(setting || ' ' || pending_restart, ', ' ORDER BY name) FROM pg_settings
+    WHERE name IN ('max_replication_slots', 'max_wal_senders', 'max_worker_processes')};
+is(ask($_, $limits), '18 false, 16 false, 16 false', "$_ has the site's limits plus pg_ha's needs, once") for qw(london paris rome);
 
 # -- nothing of it is seen, and it fails over
 my @secrets = $invitation =~ /(?:secret|password)=([0-9a-f]{64})/g;
@@ -148,6 +151,9 @@ is(ask('oslo', 'SELECT id FROM old'), 7, '... and the server runs');
 my $taken = IO::Socket::INET->new(LocalAddr => $here, LocalPort => $cluster->node('oslo')->{peer_port}, Listen => 1, ReuseAddr => 1) or die $!;
 $ctl->says(1, qr{pg_ha.port \d+ is in use}, 'a port that another program has is named', @take_over, '--restart');
 close $taken;
+ask('oslo', q{SELECT pg_create_physical_replication_slot('standby')});
+unlike($ctl->says(0, qr{not added to the limits}, 'a server with a standby', @take_over, '--dry-run'), qr{max_wal_senders =}, '... keeps its limits');
+ask('oslo', q{SELECT pg_drop_replication_slot('standby')});
 my $emptied = qr{empties the unlogged tables \(shop: public\.carts\)};
 $ctl->says(0, qr{WARNING: .*$emptied}, 'a dry run names the unlogged tables', @take_over, '--dry-run');
 $ctl->says(0, qr{primary oslo.*$emptied}s, 'create --restart takes it over', @take_over, '--restart');

@@ -140,6 +140,18 @@ Settings common_settings(const ReadSetting &present) {
     return settings;
 }
 
+Settings limits_with_needs(const ReadSetting &present) {
+    // Five workers run all the time, and three now and then.  The senders and slots suffice for five servers and a clone.
+    static const std::map<std::string, int> needs = {{"max_worker_processes", 8}, {"max_wal_senders", 6}, {"max_replication_slots", 8}};
+    Settings limits;
+    if (!present("pg_ha.replication_conninfo").value_or("").empty())
+        return limits;
+    for (const auto &[name, need] : needs)
+        if (const auto own = present(name))
+            limits[name] = std::to_string(std::atoi(own->c_str()) + need);
+    return limits;
+}
+
 // Without options: some are passwords.
 static ClientRules lines_in(const std::optional<Answer> &lines) {
     if (!lines)

@@ -40,7 +40,10 @@ std::string all_libraries(const std::string &theirs, const std::string &own);
 std::string http_address_like(const std::string &theirs, const std::string &advertised);
 // What every member has, beyond what it has already.
 Settings common_settings(const ReadSetting &present);
-// Throws Failure if those settings would let a network reach a line of pg_hba.conf that asks for no password.
+// The site's limits of workers, WAL senders and slots, plus what pg_ha takes.  Empty if pg_ha.replication_conninfo is set: it is
+// written together with them, so they are added only once.
+Settings limits_with_needs(const ReadSetting &present);
+// Throws Failure if common_settings() would let a network reach a line of pg_hba.conf that asks for no password.
 void check_wider_listening(const ReadSetting &present);
 
 // Lines of pg_hba.conf for clients, also for jobs on the server's own host.  Nothing: the role may not see them.

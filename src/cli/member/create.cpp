@@ -7,6 +7,7 @@
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
+#include "driver/standbys_query.hpp"
 #include "driver/state_file.hpp"
 #include "former_manager.hpp"
 #include "invitation.hpp"
@@ -68,6 +69,7 @@ struct Plan : FirstLogin {
     std::set<std::string> of_other_host; // to be removed as well
     std::string auto_conf;               // as it has to be
     bool restarts = false;
+    bool keeps_limits = false;       // for its standbys
     std::optional<CheckedHost> host; // unless it is refused
 
     bool changes() const { return !settings.empty() || !targets.empty(); }
@@ -86,6 +88,16 @@ std::string old_targets(const LocalServer &server) {
     return names;
 }
 
+// Of a server that does not run, only the slots tell.
+bool may_have_standbys(const LocalServer &server, Session *session) {
+    if (os::exists(server.directory + "/patroni.dynamic.json"))
+        return true;
+    if (session)
+        return session->value(has_standbys_query) == "t";
+    const std::string slots = server.directory + "/pg_replslot";
+    return os::exists(slots) && !os::entries(slots).empty();
+}
+
 // Changes nothing.  `session` is null if the server does not run.
 Plan make_plan(const LocalServer &server, const CreateOptions &options, Session *session, bool member, Refusals &refusals) {
     Plan plan;
@@ -96,6 +108,9 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, Session 
     Settings settings = identity_settings(present, options.settings, host_name());
     const ReadSetting planned = overlay(settings, present);
     refusals.check([&] { check_wider_listening(planned); });
+    plan.keeps_limits = !member && may_have_standbys(server, session);
+    if (!member && !plan.keeps_limits)
+        settings.merge(limits_with_needs(present));
     settings.merge(common_settings(planned));
     settings["shared_preload_libraries"] = with_pg_ha(planned("shared_preload_libraries").value_or(""));
     const std::string tags = planned("pg_ha.tags").value_or("");
@@ -281,6 +296,9 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
             ask_for_restart(server, "holds data", options.restart, refusals);
     }
     refusals.raise();
+    if (plan.keeps_limits)
+        std::cout << "pg_ha's workers, WAL senders and slots are not added to the limits, because standbys with lower limits would pause.\n"
+                     "  When all have joined, raise max_worker_processes by 8 with \"pg_hactl config set\".\n";
     write_files(steps, server, plan, undo);
     if (!running || plan.restarts)
         start(steps, *plan.host, running, undo);

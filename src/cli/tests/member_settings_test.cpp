@@ -52,6 +52,13 @@ TEST(MemberSettings, AddsWhatIsMissing) {
     EXPECT_EQ(added.at("max_wal_senders"), "10");
 }
 
+TEST(MemberSettings, AddsItsNeedsToTheLimitsOnce) {
+    Settings site = {{"max_worker_processes", "20"}, {"max_wal_senders", "0"}, {"max_replication_slots", "10"}};
+    EXPECT_EQ(limits_with_needs(reading(site)), (Settings{{"max_worker_processes", "28"}, {"max_wal_senders", "6"}, {"max_replication_slots", "18"}}));
+    site["pg_ha.replication_conninfo"] = "user=ha_replicator";
+    EXPECT_EQ(limits_with_needs(reading(site)), Settings{});
+}
+
 TEST(MemberSettings, LoadsAllThatAnotherMemberLoads) {
     EXPECT_EQ(all_libraries("timescaledb, pg_ha, pgaudit", ""), "timescaledb, pg_ha, pgaudit");
     EXPECT_EQ(all_libraries("timescaledb,pgaudit", "auto_explain, pgaudit"), "timescaledb,pgaudit, pg_ha, auto_explain");
