@@ -37,7 +37,7 @@ COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with 
 
 CREATE FUNCTION ha_set_replication_tls(step text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'A step of pg_hactl rotate --tls: changes this member''s login';
+COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'Internal: for pg_hactl rotate --tls; changes this member''s login';
 REVOKE ALL ON FUNCTION ha_set_replication_tls(text) FROM PUBLIC;
 
 COMMENT ON FUNCTION ha_report_damage(text) IS
@@ -48,3 +48,47 @@ CREATE FUNCTION ha_forget_slot(slot_name text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_forget_slot(text) IS 'Acknowledges that a replication slot was lost with a former primary';
 GRANT EXECUTE ON FUNCTION ha_forget_slot(text) TO PUBLIC;
+
+/* The comment of each object that users need not know begins with the same word. */
+COMMENT ON FUNCTION ha_link_status() IS 'Internal: read the view ha_links instead';
+COMMENT ON FUNCTION ha_slot_status() IS 'Internal: read the view ha_slots instead';
+COMMENT ON FUNCTION ha_health_status() IS 'Internal: read the view ha_health instead';
+COMMENT ON FUNCTION ha_fitness_status() IS 'Internal: read the view ha_fitness instead';
+COMMENT ON FUNCTION ha_resource_status() IS 'Internal: read the view ha_resources instead';
+COMMENT ON FUNCTION ha_event_log() IS 'Internal: read the view ha_events instead';
+COMMENT ON FUNCTION ha_drill_table(text) IS
+    'Internal: for pg_hactl drill; drops public.pg_ha_drill, and creates it for this role unless that is null';
+COMMENT ON FUNCTION ha_data_files() IS
+    'Internal: for pg_hactl verify; the files of all logged relations in all databases';
+COMMENT ON FUNCTION ha_page_digests(oid, oid, oid, bigint, integer) IS
+    'Internal: for pg_hactl verify; the LSN and a digest of each of these pages';
+COMMENT ON FUNCTION ha_flush_wal() IS
+    'Internal: for pg_hactl verify, on the primary; flushes all WAL, and returns its end';
+COMMENT ON FUNCTION ha_setting_status() IS 'Internal: read the view ha_settings instead';
+COMMENT ON MATERIALIZED VIEW ha_config_store IS 'Internal: read the view ha_config_history instead';
+COMMENT ON FUNCTION ha_config_record(text, text, text) IS
+    'Internal: for pg_hactl set; adds the change of a protocol setting to the history';
+COMMENT ON FUNCTION ha_config_peer(text, text) IS 'Internal: members call it on each other';
+COMMENT ON FUNCTION ha_config_versions() IS 'Internal: read the view ha_config_history instead';
+COMMENT ON FUNCTION ha_config_status() IS 'Internal: read the view ha_config instead';
+COMMENT ON FUNCTION ha_config_member_status() IS 'Internal: read the view ha_config_members instead';
+COMMENT ON MATERIALIZED VIEW ha_backup_store IS 'Internal: read the view ha_backup_history instead';
+COMMENT ON FUNCTION ha_backup_probe(text, text, boolean) IS
+    'Internal: for pg_hactl backup setup; tests the repository here';
+COMMENT ON FUNCTION ha_backup_record(text, text, text, text, text, float8, float8, float8, text) IS
+    'Internal: for pg_hactl, on the primary; records the result of a backup or a restore test';
+COMMENT ON FUNCTION ha_backup_status() IS 'Internal: read the view ha_backups instead';
+COMMENT ON FUNCTION ha_backup_runs() IS 'Internal: read the view ha_backup_history instead';
+COMMENT ON FUNCTION ha_second_backup_status() IS 'Internal: read the view ha_second_backups instead';
+COMMENT ON FUNCTION ha_second_backup_runs() IS 'Internal: read the view ha_second_backup_history instead';
+COMMENT ON FUNCTION ha_routed_session_status() IS 'Internal: read the view ha_routed_sessions instead';
+COMMENT ON FUNCTION ha_pool_status() IS 'Internal: read the view ha_pools instead';
+COMMENT ON FUNCTION ha_pooled_backend_status() IS 'Internal: read the view ha_pooled_backends instead';
+COMMENT ON FUNCTION ha_set_replication_password(text) IS
+    'Internal: for pg_hactl rotate; sets the role''s SCRAM verifier';
+COMMENT ON FUNCTION ha_request_challenge() IS
+    'Internal: for pg_hactl; the challenge for the next request of this session';
+COMMENT ON FUNCTION ha_authorize_request(text, text, text, text[]) IS
+    'Internal: for pg_hactl; authorizes one request to another member, and returns the current user';
+COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
+    'Internal: for pg_hactl; runs a request that a superuser has authorized on another member';

@@ -4,6 +4,9 @@
    ha_operator operate the cluster. A function that is granted to PUBLIC checks its caller itself; that grant is written
    out because ALTER DEFAULT PRIVILEGES may have removed the default.
 
+   Each object has a comment. That of an object which users need not know begins with "Internal:", and
+   docs/reference/sql.md lists it under "Internal objects".
+
    Make each change both here and in the newest update script; t/releases/update.pl compares the results. New columns
    and arguments come last, because the library also serves databases that keep the SQL of an earlier release. */
 
@@ -97,7 +100,7 @@ CREATE FUNCTION ha_link_status(
     OUT from_node text, OUT to_node text, OUT rtt interval, OUT last_heard interval, OUT missed integer)
     RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 20;
-COMMENT ON FUNCTION ha_link_status() IS 'The rows of the view ha_links';
+COMMENT ON FUNCTION ha_link_status() IS 'Internal: read the view ha_links instead';
 CREATE VIEW ha_links AS SELECT * FROM ha_link_status();
 COMMENT ON VIEW ha_links IS 'Who hears whom: round-trip time, when last heard, heartbeats missed in a row';
 
@@ -105,7 +108,7 @@ CREATE FUNCTION ha_slot_status(
     OUT member text, OUT slot_name text, OUT state text, OUT lsn pg_lsn, OUT bytes bigint, OUT limit_bytes bigint,
     OUT away_since timestamptz, OUT away interval, OUT limit_time interval, OUT reason text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
-COMMENT ON FUNCTION ha_slot_status() IS 'The rows of the view ha_slots';
+COMMENT ON FUNCTION ha_slot_status() IS 'Internal: read the view ha_slots instead';
 CREATE VIEW ha_slots AS SELECT * FROM ha_slot_status();
 COMMENT ON VIEW ha_slots IS
     'What WAL this server keeps for each of the other data nodes and for the archive, how much, and up to which limit';
@@ -128,7 +131,7 @@ GRANT SELECT ON ha_cluster, ha_members, ha_links, ha_slots TO pg_monitor;
 CREATE FUNCTION ha_health_status(
     OUT "check" text, OUT value double precision, OUT problem text, OUT hint text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 7;
-COMMENT ON FUNCTION ha_health_status() IS 'The rows of the view ha_health';
+COMMENT ON FUNCTION ha_health_status() IS 'Internal: read the view ha_health instead';
 CREATE VIEW ha_health AS SELECT * FROM ha_health_status();
 COMMENT ON VIEW ha_health IS 'Troubles of this server that clients notice too late, looked at once a second';
 COMMENT ON COLUMN ha_health.value IS 'In the unit that the name ends with; null: does not apply here';
@@ -139,7 +142,7 @@ CREATE FUNCTION ha_fitness_status(
     OUT name text, OUT can_serve boolean, OUT can_be_promoted boolean, OUT reasons text[], OUT detail text,
     OUT promotion_time interval, OUT received_lag_bytes bigint, OUT replay_lag_bytes bigint) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
-COMMENT ON FUNCTION ha_fitness_status() IS 'The rows of the view ha_fitness';
+COMMENT ON FUNCTION ha_fitness_status() IS 'Internal: read the view ha_fitness instead';
 CREATE VIEW ha_fitness AS SELECT * FROM ha_fitness_status();
 COMMENT ON VIEW ha_fitness IS 'Whether each member can serve clients and be promoted; nulls if that is unknown';
 COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, most serious first; empty: it has none';
@@ -162,7 +165,7 @@ CREATE FUNCTION ha_resource_status(
     OUT second_copied_segments bigint, OUT second_copy_failures bigint, OUT running_backup_seconds bigint,
     OUT apply_delay_seconds double precision, OUT awaits_apply_delay boolean) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 3;
-COMMENT ON FUNCTION ha_resource_status() IS 'The rows of the view ha_resources';
+COMMENT ON FUNCTION ha_resource_status() IS 'Internal: read the view ha_resources instead';
 CREATE VIEW ha_resources AS SELECT * FROM ha_resource_status();
 COMMENT ON VIEW ha_resources IS 'The last report of each data node about its host and its server; null: not known';
 COMMENT ON COLUMN ha_resources.age IS 'Time since the measurement; members measure every 2 s';
@@ -180,7 +183,7 @@ CREATE FUNCTION ha_event_log(
     OUT lsn pg_lsn, OUT reason text, OUT code text, OUT old_primary text, OUT new_primary text, OUT length interval,
     OUT at_risk text, OUT cause_code text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
-COMMENT ON FUNCTION ha_event_log() IS 'The rows of the view ha_events';
+COMMENT ON FUNCTION ha_event_log() IS 'Internal: read the view ha_events instead';
 CREATE VIEW ha_events AS SELECT * FROM ha_event_log();
 COMMENT ON VIEW ha_events IS
     'The last 1000 events of this server, oldest first, each with its reason; a restart keeps them';
@@ -279,7 +282,7 @@ CREATE FUNCTION ha_drill_table(writer text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
     SET client_min_messages = warning SET session_replication_role = replica;
 COMMENT ON FUNCTION ha_drill_table(text) IS
-    'For pg_hactl drill: drops public.pg_ha_drill, and creates it again for this role unless that is null';
+    'Internal: for pg_hactl drill; drops public.pg_ha_drill, and creates it for this role unless that is null';
 
 REVOKE ALL ON FUNCTION ha_switchover(text), ha_switchover_check(text), ha_failover(text, boolean), ha_failover_check(),
     ha_pause(), ha_resume(), ha_drill_table(text) FROM PUBLIC;
@@ -335,17 +338,19 @@ COMMENT ON FUNCTION ha_clear_damage() IS 'Clears the defect data_damaged of this
 CREATE FUNCTION ha_data_files(
     OUT tablespace oid, OUT database oid, OUT filenode oid, OUT blocks bigint) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_data_files() IS 'For pg_hactl verify: the files of all logged relations in all databases';
+COMMENT ON FUNCTION ha_data_files() IS
+    'Internal: for pg_hactl verify; the files of all logged relations in all databases';
 
 CREATE FUNCTION ha_page_digests(
     tablespace oid, database oid, filenode oid, first_block bigint, blocks integer) RETURNS bytea
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_page_digests(oid, oid, oid, bigint, integer) IS
-    'For pg_hactl verify: the LSN and a digest of each of these pages';
+    'Internal: for pg_hactl verify; the LSN and a digest of each of these pages';
 
 CREATE FUNCTION ha_flush_wal() RETURNS pg_lsn
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_flush_wal() IS 'For pg_hactl verify, on the primary: flushes all WAL, and returns its end';
+COMMENT ON FUNCTION ha_flush_wal() IS
+    'Internal: for pg_hactl verify, on the primary; flushes all WAL, and returns its end';
 
 REVOKE ALL ON FUNCTION ha_report_damage(text), ha_clear_damage() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_data_files(), ha_page_digests(oid, oid, oid, bigint, integer), ha_flush_wal() TO PUBLIC;
@@ -359,7 +364,7 @@ COMMENT ON FUNCTION ha_set(text, text) IS
 
 CREATE FUNCTION ha_setting_status(OUT name text, OUT value text, OUT own text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 6;
-COMMENT ON FUNCTION ha_setting_status() IS 'The rows of the view ha_settings';
+COMMENT ON FUNCTION ha_setting_status() IS 'Internal: read the view ha_settings instead';
 CREATE VIEW ha_settings AS SELECT * FROM ha_setting_status();
 COMMENT ON VIEW ha_settings IS 'What all members have to agree on; ha_set() changes it';
 COMMENT ON COLUMN ha_settings.value IS
@@ -380,7 +385,7 @@ SELECT NULL::bigint AS version, NULL::text AS id, NULL::bigint AS undo_to, NULL:
 WHERE false WITH NO DATA;
 ALTER MATERIALIZED VIEW ha_config_store ALTER changes SET STATISTICS 0, ALTER settings SET STATISTICS 0,
     ALTER hba SET STATISTICS 0, ALTER ident SET STATISTICS 0;
-COMMENT ON MATERIALIZED VIEW ha_config_store IS 'Internal; read ha_config_history instead';
+COMMENT ON MATERIALIZED VIEW ha_config_store IS 'Internal: read the view ha_config_history instead';
 
 CREATE FUNCTION ha_config_set(VARIADIC names_and_values text[]) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -404,7 +409,7 @@ COMMENT ON FUNCTION ha_config_undo(bigint) IS 'On the primary: takes back the la
 CREATE FUNCTION ha_config_record(name text, old_value text, new_value text) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_record(text, text, text) IS
-    'For pg_hactl config set: adds a change by ha_set() to the history, so that ha_config_undo() reverts it';
+    'Internal: for pg_hactl set; adds the change of a protocol setting to the history';
 
 CREATE FUNCTION ha_config_apply() RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -416,13 +421,13 @@ COMMENT ON FUNCTION ha_config_check() IS 'Raises an error unless this member wou
 
 CREATE FUNCTION ha_config_peer(request text, payload text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_config_peer(text, text) IS 'Internal; members call it on each other';
+COMMENT ON FUNCTION ha_config_peer(text, text) IS 'Internal: members call it on each other';
 
 CREATE FUNCTION ha_config_versions(
     OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text, OUT changes text,
     OUT settings text, OUT hba text, OUT ident text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 20;
-COMMENT ON FUNCTION ha_config_versions() IS 'The rows of the view ha_config_history';
+COMMENT ON FUNCTION ha_config_versions() IS 'Internal: read the view ha_config_history instead';
 CREATE VIEW ha_config_history AS SELECT * FROM ha_config_versions();
 COMMENT ON VIEW ha_config_history IS 'The newest 1,000 versions of the cluster''s configuration';
 CREATE VIEW ha_config_current AS
@@ -435,7 +440,7 @@ CREATE FUNCTION ha_config_status(
     OUT member text, OUT name text, OUT cluster_value text, OUT value text, OUT configured_value text, OUT source text,
     OUT pending_restart boolean, OUT overridden boolean) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 30;
-COMMENT ON FUNCTION ha_config_status() IS 'The rows of the view ha_config';
+COMMENT ON FUNCTION ha_config_status() IS 'Internal: read the view ha_config instead';
 CREATE VIEW ha_config AS SELECT * FROM ha_config_status();
 COMMENT ON VIEW ha_config IS 'Each member''s value of the cluster''s settings, and of any that needs a restart';
 COMMENT ON COLUMN ha_config.value IS 'The value that the member runs with';
@@ -446,7 +451,7 @@ CREATE FUNCTION ha_config_member_status(
     OUT member text, OUT reachable boolean, OUT version bigint, OUT up_to_date boolean, OUT delayed boolean,
     OUT pending_restart boolean, OUT problem text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 3;
-COMMENT ON FUNCTION ha_config_member_status() IS 'The rows of the view ha_config_members';
+COMMENT ON FUNCTION ha_config_member_status() IS 'Internal: read the view ha_config_members instead';
 CREATE VIEW ha_config_members AS SELECT * FROM ha_config_member_status();
 COMMENT ON VIEW ha_config_members IS 'The version of the cluster''s configuration that each data node has loaded';
 
@@ -466,20 +471,20 @@ SELECT NULL::bigint AS number, NULL::text AS repository, NULL::text AS kind, NUL
        NULL::text AS member, NULL::text AS label, NULL::float8 AS finished, NULL::float8 AS seconds,
        NULL::float8 AS restore_seconds, NULL::float8 AS restorable_from, NULL::text AS detail
 WHERE false WITH NO DATA;
-COMMENT ON MATERIALIZED VIEW ha_backup_store IS 'Internal; read ha_backup_history instead';
+COMMENT ON MATERIALIZED VIEW ha_backup_store IS 'Internal: read the view ha_backup_history instead';
 
 CREATE FUNCTION ha_backup_probe(
     repository text, marker text, keep boolean, OUT version text, OUT listing text, OUT error text)
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_backup_probe(text, text, boolean) IS
-    'A step of pg_hactl backup setup: tests the repository here';
+    'Internal: for pg_hactl backup setup; tests the repository here';
 
 CREATE FUNCTION ha_backup_record(
     repository text, kind text, outcome text, member text, label text, seconds float8, restore_seconds float8,
     restorable_from float8, detail text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_backup_record(text, text, text, text, text, float8, float8, float8, text) IS
-    'For pg_hactl, on the primary: records the result of a backup or a restore test';
+    'Internal: for pg_hactl, on the primary; records the result of a backup or a restore test';
 
 CREATE FUNCTION ha_backup_status(
     OUT configured boolean, OUT last_backup_at timestamptz, OUT last_backup_age interval, OUT last_backup_label text,
@@ -487,7 +492,7 @@ CREATE FUNCTION ha_backup_status(
     OUT restore_time interval, OUT restorable_from timestamptz, OUT restorable_to timestamptz, OUT running text,
     OUT last_failure_at timestamptz, OUT last_failure text, OUT problem text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 1;
-COMMENT ON FUNCTION ha_backup_status() IS 'The row of the view ha_backups';
+COMMENT ON FUNCTION ha_backup_status() IS 'Internal: read the view ha_backups instead';
 CREATE VIEW ha_backups AS SELECT * FROM ha_backup_status();
 COMMENT ON VIEW ha_backups IS 'The last backup, the last restore test, and the time span that can be restored';
 COMMENT ON COLUMN ha_backups.configured IS 'False until pg_hactl backup setup has run; other tools are not shown';
@@ -502,7 +507,7 @@ CREATE FUNCTION ha_backup_runs(
     OUT finished_at timestamptz, OUT kind text, OUT outcome text, OUT member text, OUT label text,
     OUT duration interval, OUT restore_time interval, OUT detail text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 200;
-COMMENT ON FUNCTION ha_backup_runs() IS 'The rows of the view ha_backup_history';
+COMMENT ON FUNCTION ha_backup_runs() IS 'Internal: read the view ha_backup_history instead';
 CREATE VIEW ha_backup_history AS SELECT * FROM ha_backup_runs();
 COMMENT ON VIEW ha_backup_history IS 'The results of about the last 200 backups and restore tests, oldest first';
 
@@ -512,7 +517,7 @@ CREATE FUNCTION ha_second_backup_status(
     OUT restore_time interval, OUT restorable_from timestamptz, OUT restorable_to timestamptz, OUT running text,
     OUT last_failure_at timestamptz, OUT last_failure text, OUT problem text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 1;
-COMMENT ON FUNCTION ha_second_backup_status() IS 'The row of the view ha_second_backups';
+COMMENT ON FUNCTION ha_second_backup_status() IS 'Internal: read the view ha_second_backups instead';
 CREATE VIEW ha_second_backups AS SELECT * FROM ha_second_backup_status();
 COMMENT ON VIEW ha_second_backups IS 'As ha_backups, for the second repository';
 
@@ -520,7 +525,7 @@ CREATE FUNCTION ha_second_backup_runs(
     OUT finished_at timestamptz, OUT kind text, OUT outcome text, OUT member text, OUT label text,
     OUT duration interval, OUT restore_time interval, OUT detail text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 200;
-COMMENT ON FUNCTION ha_second_backup_runs() IS 'The rows of the view ha_second_backup_history';
+COMMENT ON FUNCTION ha_second_backup_runs() IS 'Internal: read the view ha_second_backup_history instead';
 CREATE VIEW ha_second_backup_history AS SELECT * FROM ha_second_backup_runs();
 COMMENT ON VIEW ha_second_backup_history IS 'As ha_backup_history, for the second repository';
 
@@ -538,7 +543,7 @@ CREATE FUNCTION ha_routed_session_status(
     OUT pid integer, OUT router_address text, OUT read_only boolean, OUT can_move boolean, OUT reason_code text,
     OUT reason text, OUT survives_switchover boolean, OUT pool_database text, OUT pool_user text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
-COMMENT ON FUNCTION ha_routed_session_status() IS 'The rows of the view ha_routed_sessions';
+COMMENT ON FUNCTION ha_routed_session_status() IS 'Internal: read the view ha_routed_sessions instead';
 CREATE VIEW ha_routed_sessions AS SELECT * FROM ha_routed_session_status();
 COMMENT ON VIEW ha_routed_sessions IS 'The sessions on this server that came through pg_ha_router, and which can move';
 
@@ -547,7 +552,7 @@ CREATE FUNCTION ha_pool_status(
     OUT waiting_clients integer, OUT active_backends integer, OUT idle_backends integer, OUT kept_backends integer,
     OUT longest_wait interval, OUT waits bigint, OUT total_wait interval) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 10;
-COMMENT ON FUNCTION ha_pool_status() IS 'The rows of the view ha_pools';
+COMMENT ON FUNCTION ha_pool_status() IS 'Internal: read the view ha_pools instead';
 CREATE VIEW ha_pools AS
 SELECT router_address, datname, pg_catalog.pg_get_userbyid(usesysid) AS usename, pool_size, clients, waiting_clients,
        active_backends, idle_backends, kept_backends, longest_wait, waits, total_wait
@@ -558,7 +563,7 @@ CREATE FUNCTION ha_pooled_backend_status(
     OUT pid integer, OUT router_address text, OUT client_id integer, OUT kept boolean, OUT reason_code text,
     OUT reason text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
-COMMENT ON FUNCTION ha_pooled_backend_status() IS 'The rows of the view ha_pooled_backends';
+COMMENT ON FUNCTION ha_pooled_backend_status() IS 'Internal: read the view ha_pooled_backends instead';
 CREATE VIEW ha_pooled_backends AS
 SELECT pid, router_address, datname, usename, client_id, client_addr, application_name, state, kept, reason_code, reason
 FROM ha_pooled_backend_status() JOIN pg_catalog.pg_stat_activity USING (pid);
@@ -573,28 +578,30 @@ GRANT SELECT ON ha_routed_sessions, ha_pools, ha_pooled_backends TO pg_monitor;
 
 CREATE FUNCTION ha_set_replication_password(verifier text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_set_replication_password(text) IS 'A step of pg_hactl rotate: sets the role''s SCRAM verifier';
+COMMENT ON FUNCTION ha_set_replication_password(text) IS
+    'Internal: for pg_hactl rotate; sets the role''s SCRAM verifier';
 
 CREATE FUNCTION ha_set_replication_tls(step text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'A step of pg_hactl rotate --tls: changes this member''s login';
+COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'Internal: for pg_hactl rotate --tls; changes this member''s login';
 
 -- src/server/session/requests.cpp describes the next three functions.
 CREATE FUNCTION ha_request_challenge() RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_request_challenge() IS 'For pg_hactl: the challenge for the next request of this session';
+COMMENT ON FUNCTION ha_request_challenge() IS
+    'Internal: for pg_hactl; the challenge for the next request of this session';
 
 CREATE FUNCTION ha_authorize_request(challenge text, target text, operation text, arguments text[]) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_authorize_request(text, text, text, text[]) IS
-    'For pg_hactl, as a superuser: authorizes one request to another member, and returns the current user';
+    'Internal: for pg_hactl; authorizes one request to another member, and returns the current user';
 
 CREATE FUNCTION ha_run_request(
     requester text, operation text, arguments text[], OUT row_number integer, OUT column_name text, OUT value text)
     RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 1;
 COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
-    'For pg_hactl: runs a request that a superuser has authorized on another member';
+    'Internal: for pg_hactl; runs a request that a superuser has authorized on another member';
 
 REVOKE ALL ON FUNCTION ha_set_replication_password(text), ha_set_replication_tls(text),
     ha_authorize_request(text, text, text, text[]) FROM PUBLIC;
