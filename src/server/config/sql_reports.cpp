@@ -7,6 +7,7 @@
 #include "os/strings.hpp"
 #include "member_files.hpp"
 #include "peers.hpp"
+#include "restart_turns.hpp"
 #include "shared/compat.hpp"
 #include "sql_values.hpp"
 #include "store.hpp"
@@ -308,6 +309,8 @@ Datum ha_config_peer(PG_FUNCTION_ARGS) {
             answer = answer_confirm(payload);
         else if (request == "restarts")
             answer = answer_restarts(payload);
+        else if (request == "turn")
+            answer = take_restart_turn(payload);
         else if (request == "report")
             answer = answer_report();
         else

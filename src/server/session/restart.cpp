@@ -7,6 +7,7 @@
 #include "start/restart.hpp"
 
 #include "config/config.hpp"
+#include "config/restart_turns.hpp"
 #include "orders.hpp"
 #include "restart_in_place.hpp"
 #include "shared/compat.hpp"
@@ -180,6 +181,8 @@ Datum ha_restart(PG_FUNCTION_ARGS) {
     if (!lower_limits && strcmp(now->role, "primary") == 0 && now->failover_possible) // its shutdown is a switchover
         report_lost_slots(now->slots_at_risk);
     const Changes changes = read_changes();
+    if (!lower_limits) // that restart stops writes in any case
+        config::require_restart_turn();
     prepare_fallback(changes);
     if (lower_limits)
         require_primary(require_membership());

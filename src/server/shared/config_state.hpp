@@ -41,6 +41,12 @@ struct ExtensionUpdate {
 
 using ConfigDigest = std::array<unsigned char, 32>;
 
+// A member that may restart, and has not come back yet (config/restart_turns.hpp).
+struct RestartTurn {
+    uint64 member, incarnation;
+    uint64 until_ns; // BOOTTIME
+};
+
 struct ConfigState {
     // Writer: postmaster before recovery, then config worker.
     Versioned<ConfigStatus> status;
@@ -53,6 +59,9 @@ struct ConfigState {
 
     // The content that has last passed validation here. Writer: the holder of the FilesLock.
     Versioned<ConfigDigest> validated;
+
+    // Reader and writer: the holder of the FilesLock.
+    std::array<RestartTurn, ha_members_max> restart_turns;
 
     // The worker runs until then (BOOTTIME), even if the feature is unused. Writers: sessions.
     pg_atomic_uint64 worker_wanted_until_ns;
