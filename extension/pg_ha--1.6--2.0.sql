@@ -92,3 +92,15 @@ COMMENT ON FUNCTION ha_authorize_request(text, text, text, text[]) IS
     'Internal: for pg_hactl; authorizes one request to another member, and returns the current user';
 COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
     'Internal: for pg_hactl; runs a request that a superuser has authorized on another member';
+
+CREATE FUNCTION ha_config_add_rule(rule text, part text DEFAULT 'hba', first boolean DEFAULT false) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_add_rule(text, text, boolean) IS
+    'On the primary: adds one line to pg_hba.conf, or to pg_ident.conf, on all members';
+
+CREATE FUNCTION ha_config_drop_rule(rule text, part text DEFAULT 'hba') RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_drop_rule(text, text) IS
+    'On the primary: removes one of the cluster''s lines of pg_hba.conf, or of pg_ident.conf';
+
+REVOKE ALL ON FUNCTION ha_config_add_rule(text, text, boolean), ha_config_drop_rule(text, text) FROM PUBLIC;

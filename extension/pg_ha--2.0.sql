@@ -402,6 +402,16 @@ CREATE FUNCTION ha_config_replace(
 COMMENT ON FUNCTION ha_config_replace(text, text, text, text) IS
     'On the primary: replaces the cluster''s settings, or its lines of pg_hba.conf or pg_ident.conf';
 
+CREATE FUNCTION ha_config_add_rule(rule text, part text DEFAULT 'hba', first boolean DEFAULT false) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_add_rule(text, text, boolean) IS
+    'On the primary: adds one line to pg_hba.conf, or to pg_ident.conf, on all members';
+
+CREATE FUNCTION ha_config_drop_rule(rule text, part text DEFAULT 'hba') RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_drop_rule(text, text) IS
+    'On the primary: removes one of the cluster''s lines of pg_hba.conf, or of pg_ident.conf';
+
 CREATE FUNCTION ha_config_undo(to_version bigint DEFAULT NULL) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_undo(bigint) IS 'On the primary: takes back the last change, or returns to a version';
@@ -458,6 +468,7 @@ COMMENT ON VIEW ha_config_members IS 'The version of the cluster''s configuratio
 REVOKE ALL ON FUNCTION ha_config_set(text[]), ha_config_reset(text[]), ha_config_replace(text, text, text, text),
     ha_config_undo(bigint), ha_config_record(text, text, text), ha_config_apply(), ha_config_check(),
     ha_config_versions(), ha_config_status(), ha_config_member_status() FROM PUBLIC;
+REVOKE ALL ON FUNCTION ha_config_add_rule(text, text, boolean), ha_config_drop_rule(text, text) FROM PUBLIC;
 REVOKE ALL ON ha_config_store, ha_config_history, ha_config_current, ha_config, ha_config_members FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_config_check(), ha_config_status(), ha_config_member_status() TO pg_monitor;
 GRANT SELECT ON ha_config, ha_config_members TO pg_monitor;

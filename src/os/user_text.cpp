@@ -80,6 +80,22 @@ std::string read_limited(const std::string &path, std::size_t bytes_max) {
     return read_limited(file.get(), path, bytes_max);
 }
 
+std::string invisible_character_in(const std::string &line) {
+    char quote = 0;
+    for (std::size_t at = 0; at < line.size() && (quote != 0 || line[at] != '#'); at++) {
+        if (quote == '\'' && line[at] == '\\')
+            at++;
+        else if (quote != 0)
+            quote = line[at] == quote ? '\0' : quote;
+        else if (line[at] == '\'' || line[at] == '"')
+            quote = line[at];
+        else if (line[at] == '\x1b' || line.compare(at, 2, "\u00a0") == 0)
+            return std::string(line[at] == '\x1b' ? "an escape code" : "a no-break space") + " at byte " +
+                   std::to_string(at + 1);
+    }
+    return "";
+}
+
 std::string_view trim_blanks(std::string_view text) {
     for (std::size_t before = 0; before != text.size();) {
         before = text.size();

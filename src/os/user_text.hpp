@@ -28,6 +28,9 @@ std::string read_limited(int descriptor, const std::string &name, std::size_t by
 // Removes leading and trailing blanks, including the invisible ones that web pages and chats add.
 std::string_view trim_blanks(std::string_view text);
 
+// Outside the quotes and the comment of a configuration line, as in "a no-break space at byte 5". Empty: there is none.
+std::string invisible_character_in(const std::string &line);
+
 // The start of a wrong value, for a message. It ends before anything that looks like a key or a password.
 std::string excerpt(std::string_view text);
 

@@ -36,4 +36,32 @@ subtest 'ha_set() records its change' => sub {
     is(admin(q{SELECT ha_config_record('retention_time', '2h', '4h')}), 4, 'pg_hactl can record that one');
 };
 
+subtest 'one login rule' => sub {
+    my ($line, $other) = ('host postgres app 127.0.0.1/32 reject', 'host all other all reject');
+    my $lines = q{SELECT replace(hba || ident, E'\n', ';') FROM ha_config_current};
+    my $logins = sub {
+        $cluster->wait_applied('london');
+        return join ' ', map { $cluster->as_role($_, 'app', 'SELECT 1') eq '1' ? 'yes' : 'no' } $cluster->names;
+    };
+    admin("SELECT ha_config_add_rule('$_')") for $other, $line;
+    is(admin($lines), "$other;$line;", 'a new line keeps the others');
+    is($logins->(), 'no no no', 'and is in effect');
+    my $version = version();
+    is(admin("SELECT ha_config_add_rule(' $line  # again')"), $version, 'it is not added twice');
+    like(admin("SELECT ha_config_$_->[0]"), qr/\A(?=ERROR: +22023.*HINT)(?=.*$_->[1])/s, "refused: $_->[0]")
+        for [ q{add_rule(NULL)}, 'one line' ], [ q{add_rule('# x')}, 'one line' ], [ q{add_rule(E'a\nb')}, 'one line' ],
+        [ q{add_rule('a b c', 'other')}, 'no part' ], [ q{add_rule(E'host\x1b')}, 'escape code' ],
+        [ q{add_rule('host all all 10.0.0.0/99 trust')}, 'CIDR' ],
+        [ q{add_rule('host replication all all reject')}, 'lock out a member' ],
+        [ q{drop_rule('host all all all trust')}, 'has no line' ];
+    like($cluster->as_role('london', 'operator', "SELECT ha_config_${_}_rule('$line')"), qr/\AERROR: +42501/,
+        "an operator may not $_ a rule") for qw(add drop);
+    is(version(), $version, 'none of that has changed anything');
+    admin("SELECT ha_config_add_rule('$line', first => true), ha_config_add_rule('map a b', 'ident')");
+    is(admin($lines), "$line;$other;map a b;", 'a line can go first, or into pg_ident.conf');
+    admin("SELECT ha_config_drop_rule('" . $line =~ s/ /  /gr . "'), ha_config_drop_rule('map a b', 'ident')");
+    is(admin($lines), "$other;", 'a drop keeps the others');
+    is($logins->(), 'yes yes yes', 'and is in effect');
+};
+
 done_testing();

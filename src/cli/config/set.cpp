@@ -5,9 +5,9 @@
 #include "cli/cluster/connection_option.hpp"
 #include "cli/host/assignment.hpp"
 #include "client/failure.hpp"
+#include "os/login_rules.hpp"
 #include "os/strings.hpp"
 #include "os/user_text.hpp"
-#include "text.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -106,9 +106,9 @@ int change_settings(const SetOptions &options) {
 std::string changed_rules(std::string rules, const std::vector<std::string> &lines, const SetOptions &options,
                           const std::string &file) {
     if (!options.resets)
-        return with_rules(rules, lines, options.first);
+        return os::with_rules(rules, lines, options.first);
     for (const std::string &line : lines) {
-        const std::optional<std::string> rest = without_rule(rules, line);
+        const std::optional<std::string> rest = os::without_rule(rules, line);
         if (!rest)
             throw Failure(
                 "the cluster's part of " + file + " has no line \"" += line + "\"",
@@ -149,7 +149,7 @@ Action checked_change(const CommandLine &line, SetOptions options, const std::st
             rule = std::string(os::trim_blanks(without_line_end(rule)));
             if (!options.resets)
                 refuse_invisible_characters(rule, "the line");
-            if (normalized_rule(rule).empty() || rule.find_first_of("\r\n") != std::string::npos)
+            if (os::normalized_rule(rule).empty() || rule.find_first_of("\r\n") != std::string::npos)
                 line.misuse("--hba and --ident each take one line that is not a comment");
         }
     options.conninfo = Conninfo(conninfo);

@@ -44,19 +44,8 @@ std::string without_line_end(const std::string &text) {
 }
 
 void refuse_invisible_characters(const std::string &line, const std::string &place) {
-    char quote = 0;
-    for (std::size_t at = 0; at < line.size() && (quote != 0 || line[at] != '#'); at++) {
-        if (quote == '\'' && line[at] == '\\')
-            at++;
-        else if (quote != 0)
-            quote = line[at] == quote ? '\0' : quote;
-        else if (line[at] == '\'' || line[at] == '"')
-            quote = line[at];
-        else if (line[at] == '\x1b' || line.compare(at, 2, "\u00a0") == 0)
-            throw Failure(place + " has " + (line[at] == '\x1b' ? "an escape code" : "a no-break space") + " at byte " +
-                              std::to_string(at + 1),
-                          "Web pages and terminals add these. Type that part again.");
-    }
+    if (const std::string found = os::invisible_character_in(line); !found.empty())
+        throw Failure(place + " has " + found, "Web pages and terminals add these. Type that part again.");
 }
 
 Assignment parse_assignment(const std::string &text) {

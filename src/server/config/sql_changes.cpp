@@ -25,12 +25,16 @@ PGDLLEXPORT Datum ha_set(PG_FUNCTION_ARGS);
 PG_FUNCTION_INFO_V1(ha_config_set);
 PG_FUNCTION_INFO_V1(ha_config_reset);
 PG_FUNCTION_INFO_V1(ha_config_replace);
+PG_FUNCTION_INFO_V1(ha_config_add_rule);
+PG_FUNCTION_INFO_V1(ha_config_drop_rule);
 PG_FUNCTION_INFO_V1(ha_config_undo);
 PG_FUNCTION_INFO_V1(ha_config_record);
 PG_FUNCTION_INFO_V1(ha_config_apply);
 }
 
+#include "os/login_rules.hpp"
 #include "os/strings.hpp"
+#include "os/user_text.hpp"
 
 #include <csignal>
 
@@ -116,6 +120,23 @@ void replace_rules(std::string &rules, const Nullable &text, const std::string &
     check_block_body(rules, part);
 }
 
+// The first two arguments of ha_config_add_rule() and ha_config_drop_rule().
+struct RuleChange {
+    std::string line, file;
+    std::string &rules;
+};
+
+RuleChange rule_change_in(FunctionCallInfo fcinfo, Content &content) {
+    const std::string line(os::trim_blanks(os::trim(text_argument(fcinfo, 0).value_or(""))));
+    const std::string part = text_argument(fcinfo, 1).value_or("");
+    if (part != "hba" && part != "ident")
+        throw Refusal("there is no part " + in_quotes(part), "", "Write 'hba' or 'ident'.");
+    if (os::normalized_rule(line).empty() || line.find_first_of("\r\n") != std::string::npos || line.ends_with('\\'))
+        throw Refusal("a rule must be one line that is not a comment", "",
+                      "For example: 'host shop app 10.0.0.0/8 scram-sha-256'.");
+    return {line, "pg_" + part + ".conf", part == "hba" ? content.hba : content.ident};
+}
+
 StoredVersion version_numbered(int64 number) {
     if (number == 0)
         return {};
@@ -194,6 +215,31 @@ Datum ha_config_replace(PG_FUNCTION_ARGS) {
             draft.content.settings = parse_settings(clean_text(*settings, "the settings"));
         replace_rules(draft.content.hba, text_argument(fcinfo, 1), "pg_hba.conf");
         replace_rules(draft.content.ident, text_argument(fcinfo, 2), "pg_ident.conf");
+    });
+}
+
+Datum ha_config_add_rule(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration([fcinfo](Draft &draft) {
+        const RuleChange change = rule_change_in(fcinfo, draft.content);
+        if (const std::string found = pg_ha::os::invisible_character_in(change.line); !found.empty())
+            throw Refusal("the rule has " + found, "", "Web pages and terminals add these. Type that part again.");
+        const bool first = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
+        replace_rules(change.rules, pg_ha::os::with_rules(change.rules, {change.line}, first), change.file);
+    });
+}
+
+// A missing line is an error, because the login that it was meant to remove may still work.
+Datum ha_config_drop_rule(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration([fcinfo](Draft &draft) {
+        const RuleChange change = rule_change_in(fcinfo, draft.content);
+        const Nullable rest = pg_ha::os::without_rule(change.rules, change.line);
+        if (!rest)
+            throw Refusal(
+                "the cluster's part of " + change.file + " has no line " + in_quotes(change.line), "",
+                "The view ha_config_current has its lines. Remove a member's own line in that member's file.");
+        replace_rules(change.rules, rest, change.file);
     });
 }
 
