@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib glob "$FindBin::Bin/../lib/*";
 use PgHaConfig;
+use PgHaHttp;
 use Test::More;
 
 my $cluster = PgHaConfig->new(http => 1);
@@ -62,6 +63,22 @@ subtest 'one login rule' => sub {
     admin("SELECT ha_config_drop_rule('" . $line =~ s/ /  /gr . "'), ha_config_drop_rule('map a b', 'ident')");
     is(admin($lines), "$other;", 'a drop keeps the others');
     is($logins->(), 'yes yes yes', 'and is in effect');
+};
+
+subtest 'the name of the cluster' => sub {
+    my $shows = sub {
+        my ($name, $path, $pattern) = @_;
+        $cluster->until_true(30, "$name has $pattern in $path",
+            sub { ((PgHaHttp::ask($cluster, $name, $path))[1] // '') =~ $pattern });
+        pass("$name has $pattern in $path");
+    };
+    admin($_, 'paris') for q{ALTER SYSTEM SET pg_ha.tags = 'rack=b, scope=own'}, 'SELECT pg_reload_conf()';
+    like(admin(q{SELECT ha_config_set('pg_ha.cluster_name', 'a, b')}), qr/\AERROR: +22023.*HINT: .*63/s, 'a bad name');
+    admin(q{SELECT ha_config_set('pg_ha.cluster_name', 'orders')});
+    $shows->($_, '/metrics', qr/scope="orders"/) for $cluster->names;
+    $shows->('paris', '/patroni', qr/"rack": ?"b"/);
+    admin(q{SELECT ha_config_reset('pg_ha.cluster_name')});
+    $shows->('paris', '/metrics', qr/scope="own"/);
 };
 
 done_testing();

@@ -300,8 +300,10 @@ void ClusterRestore::announce() const {
 void ClusterRestore::confirm() const {
     if (!plan_)
         return;
-    const std::string tagged = cluster_name_in(server_.setting("pg_ha.tags").value_or(""));
-    require_confirmation(options_, tagged.empty() ? copy_->repository().stanza() : tagged);
+    std::string name = server_.setting("pg_ha.cluster_name").value_or("");
+    if (name.empty())
+        name = cluster_name_in(server_.setting("pg_ha.tags").value_or(""));
+    require_confirmation(options_, name.empty() ? copy_->repository().stanza() : name);
     try {
         cluster_lock_.hold({});
     } catch (const Failure &failure) { // without a primary, no other command stops a server

@@ -169,6 +169,37 @@ bool check_tags(char **value, void **, GucSource) {
     return false;
 }
 
+bool check_cluster_name(char **value, void **, GucSource) {
+    const std::size_t length = strspn(*value, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._");
+    if ((*value)[length] == '\0' && length < NAMEDATALEN)
+        return true;
+    GUC_check_errhint("Use at most 63 letters, digits, dots, hyphens and underscores.");
+    return false;
+}
+
+char *configured_tags = nullptr;
+char *configured_cluster_name = nullptr;
+
+// The cluster's name replaces the tag "scope".  A setting is null until it is defined.
+void merge_tags(const char *tags, const char *name) {
+    static std::string merged;
+    (void)run_cpp([tags, name] {
+        std::string text = tags != nullptr ? tags : "";
+        if (name != nullptr && name[0] != '\0') {
+            const Tags own = parse_tags(text).value_or(Tags{});
+            text = std::string("scope=") + name;
+            for (const Tag &tag : own)
+                if (tag.name != "scope")
+                    text += ", " + tag.name + "=" + tag.value;
+        }
+        merged.swap(text);
+        guc_tags = merged.data();
+    });
+}
+
+void assign_tags(const char *value, void *) { merge_tags(value, configured_cluster_name); }
+void assign_cluster_name(const char *value, void *) { merge_tags(configured_tags, value); }
+
 bool check_absolute_path(char **value, void **, GucSource) {
     if ((*value)[0] == '\0')
         return true;
@@ -436,8 +467,11 @@ void define_http() {
     DefineCustomBoolVariable("pg_ha.http_ssl", "Serves HTTPS instead of HTTP, with PostgreSQL's ssl_cert_file and ssl_key_file.",
                              nullptr, &guc_http_ssl, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.tags", "Sets tags of this server, which health checks can filter by.",
-                               "With the tag noloadbalance, health checks do not report this server as a replica.", &guc_tags, "", PGC_SIGHUP, 0, check_tags,
-                               nullptr, nullptr);
+                               "With the tag noloadbalance, health checks do not report this server as a replica.", &configured_tags, "", PGC_SIGHUP, 0, check_tags,
+                               assign_tags, nullptr);
+    DefineCustomStringVariable("pg_ha.cluster_name", "Sets the name of the cluster in metrics, alerts and webhooks.",
+                               "It overrides the tag scope in pg_ha.tags.", &configured_cluster_name, "", PGC_SIGHUP, 0, check_cluster_name,
+                               assign_cluster_name, nullptr);
 }
 
 // What keeps this server from taking part, and what to do; both null when nothing does.

@@ -45,7 +45,7 @@ extern bool guc_require_synchronous_commit; // sighup; refuse commits of session
 extern int guc_http_port;                   // postmaster; 0: nothing is answered over HTTP
 extern char *guc_http_address;              // postmaster; default: guc_listen_addresses
 extern bool guc_http_ssl;                   // sighup; with PostgreSQL's certificate
-extern char *guc_tags;                      // sighup; "name=value, name"
+extern char *guc_tags;                      // sighup; "name=value, name", with pg_ha.cluster_name as the tag "scope"
 extern int guc_wal_stall_timeout_s;         // sighup; 0: the primary waits for its disk
 extern int guc_unfit_primary_timeout_s;     // sighup; 0: an unfit primary stays
 extern bool guc_address_probes;             // sighup
