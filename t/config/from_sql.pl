@@ -81,4 +81,24 @@ subtest 'the name of the cluster' => sub {
     $shows->('paris', '/metrics', qr/scope="own"/);
 };
 
+subtest 'a value for one member' => sub {
+    my $drift = q{SELECT problem FROM ha_health WHERE "check" = 'config_drift'};
+    like(admin("SELECT ha_config_set('pg_ha.own_settings', '$_')"), qr/\AERROR: +22023.*HINT: .*db3:work_mem/s,
+        "refused: $_") for 'work_mem', 'rome:', 'rome:work_mem rome:jit';
+    admin(q{SELECT ha_config_set('pg_ha.own_settings', 'paris:jit, rome:Work_Mem')});
+    $cluster->wait_applied('london');
+    is(admin(q{ALTER SYSTEM SET work_mem = '32MB'}, 'rome'), '', 'a listed setting causes no warning');
+    like(admin(q{ALTER SYSTEM SET work_mem = '32MB'}, 'paris'), qr/WARNING.*pg_ha.own_settings/s, 'another one does');
+    admin('SELECT pg_reload_conf()', $_) for qw(rome paris);
+    $cluster->poll('london', $drift, 'paris has configuration drift', 'only the member without an entry has drift');
+    is(admin('SELECT member FROM ha_config WHERE overridden'), 'paris', 'ha_config agrees');
+    admin($_, 'paris') for 'ALTER SYSTEM RESET work_mem', 'SELECT pg_reload_conf()';
+    like(admin(q{SELECT ha_config_set('work_mem', '9MB')}), qr/\A\d+\z/, 'a change for the cluster does not warn');
+    $cluster->wait_applied('london');
+    is(join(' ', map { admin('SHOW work_mem', $_) } $cluster->names), '9MB 9MB 32MB', 'and spares that member');
+    $cluster->poll('london', $drift, '', 'there is no drift');
+    admin(q{SELECT ha_config_reset('pg_ha.own_settings')});
+    $cluster->poll('london', $drift, 'rome has configuration drift', 'until the entry is removed');
+};
+
 done_testing();

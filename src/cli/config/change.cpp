@@ -169,8 +169,8 @@ Overrides config_overrides(Cluster &cluster) {
     Overrides overrides;
     try {
         Connection primary = cluster.primary();
-        const Answer rows =
-            primary.session.ask("SELECT member, name FROM " + primary.schema + "ha_config WHERE overridden");
+        const Answer rows = primary.session.ask("SELECT member, name FROM " + primary.schema +
+                                                "ha_config WHERE overridden OR configured_value <> cluster_value");
         for (std::size_t row = 0; row < rows.rows(); row++)
             overrides.emplace(rows.text(row, "member"), rows.text(row, "name"));
     } catch (const Failure &) {

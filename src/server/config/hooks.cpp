@@ -36,10 +36,24 @@ bool is_in_use() { return loaded_stamp[0] != '\0' && shared->fence.is_armed(); }
 
 void warn_of_alter_system(const VariableSetStmt *change) {
     const std::string name = os::lower_case(change->name);
-    if (!refusal_of_name(name))
+    if (!refusal_of_name(name) && !is_own_setting(name))
         emit(WARNING, "ALTER SYSTEM sets " + name + " on this server only",
              "After a failover, the new primary has its own value. This value overrides the cluster's.",
-             "For all members, use \"pg_hactl config set\" or ha_config_set().");
+             "For all members, use \"pg_hactl config set\" or ha_config_set(). For this member alone, list the setting "
+             "in pg_ha.own_settings.");
+}
+
+bool check_own_settings(char **value, void **, GucSource) {
+    const auto is_entry = [](const std::string &entry) {
+        const Fields parts = os::split(os::lower_case(os::trim(entry)), ':');
+        return parts.size() == 2 && !parts[0].empty() && parts[0].find(' ') == std::string::npos &&
+               !refusal_of_name(parts[1]);
+    };
+    bool is_valid = (*value)[0] == '\0';
+    (void)run_cpp([&] { is_valid = is_valid || std::ranges::all_of(os::split(*value, ','), is_entry); });
+    if (!is_valid)
+        GUC_check_errhint("Write a list such as 'db3:work_mem, db3:jit', of settings that the cluster can set.");
+    return is_valid;
 }
 
 void protect_store(Oid relation) {
@@ -72,6 +86,9 @@ void define_setting() {
                                "The version of the cluster's configuration that this server has loaded.",
                                "pg_ha writes it to pg_ha.cluster.conf.", &loaded_stamp, "", PGC_SIGHUP,
                                GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_AUTO_FILE, nullptr, nullptr, nullptr);
+    DefineCustomStringVariable("pg_ha.own_settings", "Lists the settings for which a member may have its own value.",
+                               "Each entry is MEMBER:SETTING. Such a value is no drift.", &own_settings_list, "",
+                               PGC_SIGHUP, 0, check_own_settings, nullptr, nullptr);
 }
 
 void request_state() { RequestAddinShmemSpace(MAXALIGN(sizeof(ConfigState))); }

@@ -278,7 +278,8 @@ std::string find_drift(const Version &version) {
     if (version.number != 0 && !includes_managed_file())
         found.push_back(in_quotes(ConfigFileName) + " does not include " + managed_name);
     for (const Line &line : overrides_in(read_lines()))
-        found.push_back(line.name + " is overridden by " + line.source());
+        if (!is_own_setting(line.name))
+            found.push_back(line.name + " is overridden by " + line.source());
     for (const auto &[name, value] : version.content.settings)
         if (is_ignored_value(name, value))
             found.push_back(name + " is ignored, because its library does not accept that name or value");

@@ -2,6 +2,7 @@
 #include "server.hpp"
 
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 
@@ -19,6 +20,7 @@ extern "C" {
 namespace pg_ha::config {
 
 char *loaded_stamp = nullptr;
+char *own_settings_list = nullptr;
 
 namespace {
 
@@ -95,6 +97,12 @@ std::string running_value(const std::string &name) {
     const char *value = nullptr;
     guarded([&] { value = GetConfigOption(name.c_str(), true, false); });
     return value != nullptr ? value : "";
+}
+
+bool is_own_setting(const std::string &name) {
+    const std::string wanted = std::string(guc_node_name) + ":" + name;
+    return std::ranges::any_of(os::split(os::lower_case(own_settings_list), ','),
+                               [&wanted](const std::string &entry) { return os::trim(entry) == wanted; });
 }
 
 std::unique_ptr<pg_ha::Snapshot> cluster_snapshot() {

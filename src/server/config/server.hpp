@@ -21,6 +21,10 @@ inline constexpr uint64 second_ns = 1000000000;
 // pg_ha.config_version: the stamp of the version that this process has loaded.
 extern char *loaded_stamp;
 
+// pg_ha.own_settings, and whether it lets this member override the setting. The name is in lower case.
+extern char *own_settings_list;
+bool is_own_setting(const std::string &name);
+
 // Gives one of PostgreSQL's variables another value for a while.
 template <class Value> class Swapped {
 public:

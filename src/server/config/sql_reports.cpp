@@ -112,7 +112,8 @@ Fields report_settings(bool shows_own_secrets) {
                              shown && line != nullptr ? pack_nullable(line->value) : "",
                              line != nullptr ? line->source() : "default",
                              flag(setting != nullptr && needs_restart(setting, line)),
-                             flag(line != nullptr && cluster.contains(name) && cluster.at(name) != line->value)}));
+                             flag(line != nullptr && cluster.contains(name) && cluster.at(name) != line->value &&
+                                  !is_own_setting(name))}));
     }
     return rows;
 }

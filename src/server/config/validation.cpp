@@ -83,12 +83,13 @@ Findings validate_content(const Content &content) {
     for (const Line &line : overrides_in(after)) {
         if (!changed.contains(line.name))
             continue;
-        findings.overrides.push_back(line.name + " by " + line.source());
+        if (!is_own_setting(line.name))
+            findings.overrides.push_back(line.name + " by " + line.source());
         std::erase_if(without_overrides, [&line](const Line &other) {
             return other.name == line.name && other.origin != Origin::cluster;
         });
     }
-    if (!findings.overrides.empty())
+    if (without_overrides.size() != after.size())
         try_change(without_overrides, changed);
     findings.changes_logins = findings.ssl != EnableSSL || block_differs(HbaFileName, content.hba) ||
                               block_differs(IdentFileName, content.ident);
