@@ -104,3 +104,17 @@ COMMENT ON FUNCTION ha_config_drop_rule(text, text) IS
     'On the primary: removes one of the cluster''s lines of pg_hba.conf, or of pg_ident.conf';
 
 REVOKE ALL ON FUNCTION ha_config_add_rule(text, text, boolean), ha_config_drop_rule(text, text) FROM PUBLIC;
+
+CREATE FUNCTION ha_cluster_event_log(
+    OUT member text, OUT number bigint, OUT at timestamptz, OUT from_role text, OUT to_role text, OUT term bigint,
+    OUT timeline bigint, OUT lsn pg_lsn, OUT reason text, OUT code text, OUT old_primary text, OUT new_primary text,
+    OUT length interval, OUT at_risk text, OUT cause_code text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 300;
+COMMENT ON FUNCTION ha_cluster_event_log() IS 'Internal: read the view ha_cluster_events instead';
+CREATE VIEW ha_cluster_events AS SELECT * FROM ha_cluster_event_log() ORDER BY at, member, number;
+COMMENT ON VIEW ha_cluster_events IS 'The events of all data nodes that answer, oldest first';
+
+REVOKE ALL ON FUNCTION ha_cluster_event_log() FROM PUBLIC;
+REVOKE ALL ON ha_cluster_events FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_cluster_event_log() TO pg_monitor;
+GRANT SELECT ON ha_cluster_events TO pg_monitor;

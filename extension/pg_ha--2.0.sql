@@ -202,10 +202,19 @@ COMMENT ON VIEW ha_failovers IS
 COMMENT ON COLUMN ha_failovers.at_risk IS 'Which commits may have been lost; null: ask the new primary of then';
 COMMENT ON COLUMN ha_failovers.cause_code IS 'For programs: switchover, clean_stop, resigned, crash or timeout';
 
-REVOKE ALL ON FUNCTION ha_event_log() FROM PUBLIC;
-REVOKE ALL ON ha_events, ha_failovers FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION ha_event_log() TO pg_monitor;
-GRANT SELECT ON ha_events, ha_failovers TO pg_monitor;
+CREATE FUNCTION ha_cluster_event_log(
+    OUT member text, OUT number bigint, OUT at timestamptz, OUT from_role text, OUT to_role text, OUT term bigint,
+    OUT timeline bigint, OUT lsn pg_lsn, OUT reason text, OUT code text, OUT old_primary text, OUT new_primary text,
+    OUT length interval, OUT at_risk text, OUT cause_code text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 300;
+COMMENT ON FUNCTION ha_cluster_event_log() IS 'Internal: read the view ha_cluster_events instead';
+CREATE VIEW ha_cluster_events AS SELECT * FROM ha_cluster_event_log() ORDER BY at, member, number;
+COMMENT ON VIEW ha_cluster_events IS 'The events of all data nodes that answer, oldest first';
+
+REVOKE ALL ON FUNCTION ha_event_log(), ha_cluster_event_log() FROM PUBLIC;
+REVOKE ALL ON ha_events, ha_failovers, ha_cluster_events FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_event_log(), ha_cluster_event_log() TO pg_monitor;
+GRANT SELECT ON ha_events, ha_failovers, ha_cluster_events TO pg_monitor;
 
 -- ---- adding and removing members ----------------------------------------------------------------
 

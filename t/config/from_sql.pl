@@ -101,4 +101,16 @@ subtest 'a value for one member' => sub {
     $cluster->poll('london', $drift, 'rome has configuration drift', 'until the entry is removed');
 };
 
+subtest 'the events of all members' => sub {
+    my $members = q{SELECT string_agg(DISTINCT member, ' ' ORDER BY member) FROM ha_cluster_events};
+    is($cluster->as_role('rome', 'operator', $members), 'london paris rome', 'an operator reads them on a standby');
+    like($cluster->as_role('rome', 'app', $members), qr/\AERROR: +42501/, 'another role does not');
+    my $last = admin('SELECT max(number) FROM ha_events');
+    is(admin("SELECT * FROM ha_cluster_events WHERE member = 'london' AND number <= $last ORDER BY number", 'rome'),
+        admin("SELECT 'london', * FROM ha_events WHERE number <= $last ORDER BY number"), 'they equal ha_events');
+    $cluster->stop('paris');
+    like(admin($members, 'rome'), qr/\AWARNING.*"paris" are missing.*HINT.*^london rome\z/ms,
+        'a member that is down is named');
+};
+
 done_testing();

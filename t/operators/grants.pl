@@ -13,7 +13,7 @@ my %for_applications = map { $_ => 1 } qw(ha_is_primary ha_primary ha_transactio
     ha_wait_for ha_status ha_cluster_status ha_link_status ha_event_log ha_slot_status ha_health_status
     ha_setting_status ha_fitness_status ha_resource_status ha_routed_session_status ha_pool_status
     ha_pooled_backend_status ha_config_status ha_config_member_status ha_config_check ha_backup_status ha_backup_runs
-    ha_second_backup_status ha_second_backup_runs ha_restart_status);
+    ha_second_backup_status ha_second_backup_runs ha_restart_status ha_cluster_event_log);
 my %for_operators = map { $_ => 1 } qw(ha_switchover ha_request_switchover ha_switchover_check ha_failover
     ha_failover_check ha_pause ha_resume ha_remove_member ha_fence ha_unfence ha_set ha_set_voter ha_drill_table
     ha_rejoin ha_restart ha_forget_slot);

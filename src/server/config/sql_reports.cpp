@@ -2,6 +2,7 @@
 //
 // What SQL shows of the cluster's configuration: the history, each member's values, and the row of ha_health. Also
 // ha_config_peer(), by which members ask each other.
+#include "cluster_events.hpp"
 #include "config.hpp"
 #include "core/short_text.hpp"
 #include "os/strings.hpp"
@@ -312,6 +313,8 @@ Datum ha_config_peer(PG_FUNCTION_ARGS) {
             answer = answer_restarts(payload);
         else if (request == "turn")
             answer = take_restart_turn(payload);
+        else if (request == "events")
+            answer = answer_events();
         else if (request == "report")
             answer = answer_report();
         else

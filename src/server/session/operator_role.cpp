@@ -57,9 +57,10 @@ constexpr const char *operator_functions[] = {
 
 // They change nothing, or check for the attribute REPLICATION. So does each function whose name ends with "_status".
 constexpr std::string_view open_functions[] = {
-    "ha_is_primary", "ha_primary",      "ha_transaction_token", "ha_transaction_outcome", "ha_wait_for",
-    "ha_event_log",  "ha_config_check", "ha_backup_runs",       "ha_second_backup_runs",  "ha_config_peer",
-    "ha_data_files", "ha_page_digests", "ha_flush_wal",         "ha_request_challenge",   "ha_run_request",
+    "ha_is_primary",         "ha_primary",           "ha_transaction_token", "ha_transaction_outcome",
+    "ha_wait_for",           "ha_event_log",         "ha_config_check",      "ha_backup_runs",
+    "ha_second_backup_runs", "ha_config_peer",       "ha_data_files",        "ha_page_digests",
+    "ha_flush_wal",          "ha_request_challenge", "ha_run_request",       "ha_cluster_event_log",
 };
 
 // The C symbol of a function of this library, or an empty text. Unlike the name, it survives ALTER FUNCTION.
