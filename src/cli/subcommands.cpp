@@ -84,6 +84,7 @@ std::span<const Subcommand> subcommands() {
         {"restore step", COMMAND(restore_step_command), ""},
         {"upgrade step", COMMAND(upgrade_step_command), ""},
         {"prepare invite", COMMAND(prepare_invite_command), ""},
+        {"prepare config", COMMAND(prepare_config_command), ""},
         {"prepare join", COMMAND(prepare_join_command), ""},
         {"prepare tls", COMMAND(prepare_tls_command), ""},
     };

@@ -15,8 +15,14 @@ shared_preload_libraries = 'pg_stat_statements, pg_ha'
 log_statement = all
 log_min_duration_statement = 0
 END
+$cluster->init('london');
+PgHaCluster::append($cluster->data('london') . '/postgresql.conf',
+    "shop.owner = 'O''Brien\\\\'\nwal_receiver_create_temp_slot = on\n");
 my $invitation = invite_from($cluster, 'london');
+like($cluster->log_text('london'), qr/WARNING: .* not get wal_receiver_create_temp_slot/,
+    'ha_invite() names a setting that the cluster refuses');
 is($cluster->sql('london', 'SELECT ha_invite()'), $invitation, 'ha_invite() can be repeated');
+is($cluster->sql('london', 'SELECT max(version) FROM ha_config_history'), 1, '... which makes no second version');
 is($cluster->must_run("$cluster->{bindir}/pg_hactl", 'invite', '-D', $cluster->data('london')), "$invitation\n",
     'pg_hactl invite prints the same line');
 $cluster->sql('london', "SELECT ha_invite('{192.0.2.0/24}')");
@@ -164,6 +170,8 @@ has_joined($cluster, 'paris', 'after a crash in the copy, it becomes a member');
 is($cluster->sql('paris', "SELECT current_setting('$_->[0]')"), $_->[1], "it has $_->[2] $_->[0]")
     for [ 'max_connections', 120, "the primary's" ], [ 'work_mem', '7MB', "the primary's" ],
     [ 'max_prepared_transactions', 5, "the cluster's" ], [ 'temp_buffers', '9MB', 'its own' ];
+$cluster->poll('paris', q{SELECT current_setting('shop.owner', true), current_setting('wal_receiver_create_temp_slot')},
+    "O'Brien\\|off", "it has the settings of the primary's postgresql.conf, except the refused one");
 like(psql('paris', 'postgres', $join), qr/member of that cluster already/, 'ha_join() can be repeated');
 is($cluster->sql('paris', 'SELECT ha_invite()'), $invitation, 'a standby invites, too');
 unlike($cluster->log_text($_), $secrets, "the log of $_ has no secret") for qw(london paris);

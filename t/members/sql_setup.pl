@@ -53,7 +53,11 @@ sub follow_hint {
 my %forgotten = (db1 => qr/^\S*listen_addresses.*/m, db2 => qr/^pg_ha[.]listen_addresses.*/m, db3 => qr/(?!)/);
 for my $host (qw(db1 db2 db3)) {
     $hosts->build($host, $major, $host eq 'db1' ? 'first' : 'other');
-    append_to($host, 'postgresql.conf', "shared_preload_libraries = 'auto_explain'") if $host eq 'db1';
+    if ($host eq 'db1') {
+        append_to($host, 'postgresql.conf', "shared_preload_libraries = 'auto_explain'\nshared_buffers = 20MB");
+        append_to($host, 'postgresql.conf', "auto_explain.log_min_duration = '1min'");
+        append_to($host, 'pg_hba.conf', 'host all app samenet scram-sha-256');
+    }
     append_to($host, 'postgresql.conf', PgHaManual::settings_of(@section) =~ s/$forgotten{$host}//gr);
     is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "$host restarts with the README's settings");
 }
@@ -62,9 +66,11 @@ follow_hint('db1', 'ha_bootstrap()', 'pg_ha has replaced auto_explain');
 follow_hint('db2', "ha_join('')", 'pg_ha.listen_addresses is not set');
 
 psql('db1', 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
+psql('db1', "CREATE ROLE app LOGIN PASSWORD 'secret'");
 my $output = psql('db1', $on_first);
 my ($invitation) = $output =~ /^(cluster=\S+)$/m or BAIL_OUT($output);
 unlike($output, qr/WARNING|ERROR/, 'the first server lacks nothing');
+wait_for('db1', 'SHOW pg_ha.config_version', qr/\A1 /, 'it has shared its configuration');
 
 psql('db3', 'CREATE EXTENSION pg_ha');
 wait_for('db3', $status, qr/NOTICE: .*db1:7432 has one.*ha_join\(\)/, 'beside a cluster, the next step is ha_join()');
@@ -97,6 +103,12 @@ $hosts->run('db1', 'pkill -STOP -f "walsender"');
 psql('db1', 'SET synchronous_commit = local; INSERT INTO orders SELECT generate_series(1000, 200000)');
 $hosts->power_off('db1');
 wait_for('db2', "SELECT name FROM ha_status() WHERE is_primary", qr/\Adb[23]$/, 'a standby takes over');
+my $as_app = q{psql -XAt 'host=db2,db3 user=app password=secret dbname=postgres target_session_attrs=read-write'};
+my ($deadline, $answer) = time + scaled(30);
+sleep 0.2 while ($answer = $hosts->run('db2', "$as_app -c 'SELECT user'")->{text}) ne "app\n" && time < $deadline;
+is($answer, "app\n", 'the application logs in there');
+is(psql($_, 'SHOW shared_buffers; SHOW auto_explain.log_min_duration'), "20MB\n1min\n", "$_ has db1's settings")
+    for qw(db2 db3);
 $hosts->boot('db1');
 wait_for('db1', $is_whole, qr/\At$/, 'db1 rejoins');
 like(log_of('db1'), qr/rewound to db[23]'s history/, '... by a rewind');

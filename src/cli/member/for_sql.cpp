@@ -16,6 +16,7 @@
 #include "os/files.hpp"
 #include "own_address.hpp"
 #include "set_aside.hpp"
+#include "shared_config.hpp"
 
 #include <cstdlib>
 #include <ctime>
@@ -246,6 +247,19 @@ Action prepare_invite_command(CommandLine &line) {
                 .exit_status = internal_exit_status});
     require_server(line, server);
     return [=] { return prepare_invitation(server, split_list(networks), is_first); };
+}
+
+Action prepare_config_command(CommandLine &line) {
+    LocalServer server;
+    add_server_options(line, server);
+    line.parse({.description = "ha_invite() runs this command, which prints SQL that shares the configuration.",
+                .usage = {"-D DIRECTORY --config-file FILE"},
+                .exit_status = internal_exit_status});
+    require_server(line, server);
+    return [server]() -> int {
+        std::cout << statements_for_sharing(server) << "\n";
+        return exit_done;
+    };
 }
 
 Action prepare_join_command(CommandLine &line) {

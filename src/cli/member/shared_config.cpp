@@ -6,6 +6,7 @@
 #include "client/wait.hpp"
 #include "member_traces.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "server_settings.hpp"
 
 #include <algorithm>
@@ -26,9 +27,67 @@ constexpr const char *changed_settings =
     " WHERE f.sourcefile NOT LIKE '%/postgresql.auto.conf' AND ((s.reset_val = s.boot_val) IS NOT TRUE"
     "  OR f.name IN (SELECT lower(split_part(unnest(setconfig), '=', 1)) FROM pg_db_role_setting))";
 
+// Both patterns are also read by PostgreSQL.
+constexpr const char *settings_of_member =
+    "(pg_ha[.]|primary_|recovery_target|bonjour).*|data_directory|(config|hba|ident|external_pid)_file|"
+    "listen_addresses|port|cluster_name|syslog_ident|dynamic_shared_memory_type|"
+    "synchronous_standby_names|synchronized_standby_slots|shared_preload_libraries|"
+    "max_(connections|worker_processes|wal_senders|prepared_transactions|locks_per_transaction)";
+constexpr const char *settings_of_host = "ssl|lc_messages|huge_page.*|recovery_min_apply_delay|unix_socket_.*|"
+                                         "ssl_passphrase.*|[^.]*(file|_dir|_directory)";
+
+// The steps of copy_configuration(), for the session of ha_invite(). They follow the declaration of `entries`. An entry
+// is a line of postgresql.conf, and an empty one stands for the rules. The code P0T00 rolls a successful trial back.
+// Without a worker slot, nothing could be shared, so that error ends the call.
+constexpr const char *steps_of_sharing = R"(
+    hba bytea := decode(current_setting('pg_ha_share.hba'), 'hex');
+    ident bytea := decode(current_setting('pg_ha_share.ident'), 'hex');
+    store text := (SELECT 'SELECT ' || extnamespace::regnamespace::text || '.ha_config_replace($1,'
+        || ' convert_from($2, ''SQL_ASCII''), convert_from($3, ''SQL_ASCII''))'
+        FROM pg_extension WHERE extname = 'pg_ha');
+    advice text := 'Put that into each member''s own files.';
+    entry text;
+BEGIN
+    FOR attempt IN 1..2 LOOP
+        BEGIN
+            EXECUTE store USING array_to_string(entries, chr(10)), hba, ident;
+            RAISE NOTICE 'from now on, change these with ha_config_set() or ha_config_replace(): %', concat_ws(', ',
+                CASE WHEN hba <> '' THEN 'the TCP lines of pg_hba.conf' END,
+                (SELECT string_agg(split_part(e, ' ', 1), ', ') FROM unnest(entries) e));
+            RETURN;
+        EXCEPTION
+            WHEN configuration_limit_exceeded THEN RAISE;
+            WHEN OTHERS THEN IF attempt = 2 THEN
+                RAISE WARNING 'the other members will not get this server''s configuration: %', SQLERRM
+                    USING HINT = advice;
+                RETURN;
+            END IF;
+        END;
+        FOREACH entry IN ARRAY array_append(entries, '') LOOP
+            BEGIN
+                EXECUTE store USING entry, CASE WHEN entry = '' THEN hba ELSE '' END,
+                    CASE WHEN entry = '' THEN ident ELSE '' END;
+                RAISE SQLSTATE 'P0T00';
+            EXCEPTION
+                WHEN SQLSTATE 'P0T00' THEN NULL;
+                WHEN OTHERS THEN
+                    RAISE WARNING 'the other members will not get %: %',
+                        coalesce(nullif(split_part(entry, ' ', 1), ''), 'the lines of pg_hba.conf'), SQLERRM
+                        USING HINT = advice;
+                    entries := array_remove(entries, entry);
+                    IF entry = '' THEN hba := ''; ident := ''; END IF;
+            END;
+        END LOOP;
+    END LOOP;
+END)";
+
+std::string set_in_transaction(const std::string &name, const std::string &text) {
+    const std::vector<unsigned char> bytes(text.begin(), text.end());
+    return "set_config('pg_ha_share." + name + "', '" + os::to_hex(bytes) + "', true)";
+}
+
 bool is_shareable(const std::string &name) {
-    static const std::regex of_host("ssl|lc_messages|huge_page.*|recovery_min_apply_delay|unix_socket_.*|"
-                                    "ssl_passphrase.*|[^.]*(file|_dir|_directory)");
+    static const std::regex of_host(settings_of_host);
     return !describes_member(name) && !std::regex_match(name, of_host);
 }
 
@@ -148,11 +207,7 @@ bool is_alone_and_unconfigured(Session &member) {
 } // namespace
 
 bool describes_member(const std::string &name) {
-    static const std::regex names(
-        "(pg_ha[.]|primary_|recovery_target|bonjour).*|data_directory|(config|hba|ident|external_pid)_file|"
-        "listen_addresses|port|cluster_name|syslog_ident|dynamic_shared_memory_type|"
-        "synchronous_standby_names|synchronized_standby_slots|shared_preload_libraries|"
-        "max_(connections|worker_processes|wal_senders|prepared_transactions|locks_per_transaction)");
+    static const std::regex names(settings_of_member);
     return std::regex_match(name, names);
 }
 
@@ -181,6 +236,20 @@ void share_configuration(const Steps &steps, const LocalServer &server) {
             return;
     steps.take("copy its settings and login rules into the cluster-wide configuration",
                [&server] { copy_configuration(server); });
+}
+
+std::string statements_for_sharing(const LocalServer &server) {
+    SharedContent content;
+    if (can_share_rules(server))
+        read_rules(server, content);
+    const std::string entry =
+        "name || ' = ' || chr(39) || replace(replace(setting, chr(92), repeat(chr(92), 2)), chr(39), "
+        "repeat(chr(39), 2)) || chr(39)";
+    // The rules may contain passwords, and the log quotes the statement that has raised a warning.
+    return "SELECT " + set_in_transaction("hba", content.hba) + ", " + set_in_transaction("ident", content.ident) +
+           "\nDO $share$ DECLARE entries text[] := ARRAY(SELECT " + entry + " FROM (" + changed_settings +
+           ") c WHERE name !~ '^(" + settings_of_member + "|" + settings_of_host + ")$' ORDER BY name);" +
+           steps_of_sharing + " $share$";
 }
 
 void wait_for_shared_configuration(Session &member) {

@@ -22,6 +22,10 @@ bool can_share_rules(const LocalServer &server);
 // The server is a running member, except in a dry run. What the cluster refuses is left out, with a warning.
 void share_configuration(const Steps &steps, const LocalServer &server);
 
+// The same as a SELECT and a DO, for the session of ha_invite(), because pg_hactl may have no superuser's login. They
+// also share files in the data directory, which ha_join() does not copy. They need pg_catalog as the search path.
+std::string statements_for_sharing(const LocalServer &server);
+
 // Waits a while for a member to load the cluster's version.
 void wait_for_shared_configuration(Session &member);
 

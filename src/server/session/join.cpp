@@ -53,8 +53,9 @@ namespace pg_ha {
 namespace {
 
 constexpr std::chrono::minutes prepare_timeout{5};
-constexpr std::size_t argument_bytes_max = 100000; // Linux limits each variable of a program to 128 kB
-constexpr int join_answer_ms = 200;                // for the client to get its result before the restart
+constexpr std::size_t argument_bytes_max = 100000;  // Linux limits each variable of a program to 128 kB
+constexpr std::size_t prepare_output_max = 2000000; // for the longest rules that can be shared
+constexpr int join_answer_ms = 200;                 // for the client to get its result before the restart
 
 // Not what belongs to an extension, or to another object.
 constexpr const char *user_object_query =
@@ -123,7 +124,8 @@ char *run_prepare(const char *action, const char *command, std::initializer_list
         for (const std::string &variable : variables)
             if (variable.size() > argument_bytes_max)
                 throw std::runtime_error("an argument is too long");
-        const std::optional<ShellResult> result = run_shell_to_end(line + " </dev/null", variables, prepare_timeout);
+        const std::optional<ShellResult> result =
+            run_shell_to_end(line + " </dev/null", variables, prepare_timeout, prepare_output_max);
         if (!result)
             throw std::runtime_error("pg_hactl did not finish in time");
         has_failed = result->status != 0;
@@ -156,6 +158,22 @@ void create_members_role(const char *password, const char *schema) {
     for (const char *privilege : members_privileges)
         execute(psprintf("GRANT %s TO %s", privilege, members_role));
     execute(psprintf("GRANT USAGE ON SCHEMA %s TO %s", schema, members_role));
+    SPI_finish();
+}
+
+// In the caller's transaction, too. A configuration that the cluster has is never replaced.
+void share_first_configuration(const char *schema) {
+    SPI_connect();
+    if (first_value(psprintf("SELECT version FROM %s.ha_config_history WHERE version > 0", schema))[0] == '\0') {
+        char *output = run_prepare("share the configuration", "config", {});
+        const char *first = strstr(output, "SELECT set_config("); // after any warnings
+        char *second = strstr(output, "\nDO $share$");
+        if (first == nullptr || second == nullptr)
+            elog(ERROR, "pg_hactl has printed no statements");
+        *second = '\0';
+        execute(first);
+        execute(second + 1);
+    }
     SPI_finish();
 }
 
@@ -259,6 +277,8 @@ Datum ha_invite(PG_FUNCTION_ARGS) {
     const char *own_login = psprintf(",role=%s,password=", members_role);
     if (const char *login = strstr(invitation, own_login); is_first && login != nullptr)
         create_members_role(login + strlen(own_login), extension_schema(fcinfo));
+    if (is_first)
+        share_first_configuration(extension_schema(fcinfo));
     PG_RETURN_TEXT_P(cstring_to_text(invitation));
 }
 

@@ -26,7 +26,6 @@ namespace {
 constexpr int end_looks = 50;
 constexpr useconds_t end_look_us = 2000;
 constexpr long shell_poll_us = 5000;
-constexpr std::size_t shell_output_max = 4096;
 
 // The manager runs two at a time.
 volatile sig_atomic_t shells[2];
@@ -84,7 +83,8 @@ void end_shell_on_quit(pid_t pid) {
     shells[is_our_child(shells[0]) ? 1 : 0] = pid;
 }
 
-std::optional<ShellResult> run_shell_to_end(const std::string &command, const std::vector<std::string> &variables, std::chrono::seconds timeout) {
+std::optional<ShellResult> run_shell_to_end(const std::string &command, const std::vector<std::string> &variables, std::chrono::seconds timeout,
+                                            std::size_t output_max) {
     const Fd output(::memfd_create("pg_ha output", MFD_CLOEXEC));
     const pid_t child = output.get() < 0 ? 0 : run_shell(command, variables, output.get());
     if (child == 0)
@@ -99,7 +99,7 @@ std::optional<ShellResult> run_shell_to_end(const std::string &command, const st
         }
         pg_usleep(shell_poll_us);
     }
-    return ShellResult{status, read_up_to(output.get(), shell_output_max, "the output of a command")};
+    return ShellResult{status, read_up_to(output.get(), output_max, "the output of a command")};
 }
 
 } // namespace pg_ha

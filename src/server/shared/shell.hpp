@@ -21,9 +21,10 @@ void end_shell_on_quit(pid_t pid);
 
 struct ShellResult {
     int status;
-    std::string output; // the first 4 kB of both streams
+    std::string output; // the beginning of both streams
 };
 // Waits for the command. Nothing if the timeout, a cancel or a shutdown has ended it. Throws std::runtime_error.
-std::optional<ShellResult> run_shell_to_end(const std::string &command, const std::vector<std::string> &variables, std::chrono::seconds timeout);
+std::optional<ShellResult> run_shell_to_end(const std::string &command, const std::vector<std::string> &variables, std::chrono::seconds timeout,
+                                            std::size_t output_max = 4096);
 
 } // namespace pg_ha

@@ -45,7 +45,7 @@ sub invite_from {
     $cluster->sql($name, 'CREATE TABLE orders AS SELECT 1 AS id');
     $cluster->sql($name, 'SELECT ha_bootstrap()');
     $cluster->{inviter} = $name;
-    return $cluster->{invitation} = $cluster->sql($name, 'SELECT ha_invite()');
+    return $cluster->{invitation} = $cluster->sql($name, 'SELECT ha_invite()', 60);
 }
 
 sub join_statement {
