@@ -169,7 +169,8 @@ $cluster->start('paris');
 has_joined($cluster, 'paris', 'after a crash in the copy, it becomes a member');
 is($cluster->sql('paris', "SELECT current_setting('$_->[0]')"), $_->[1], "it has $_->[2] $_->[0]")
     for [ 'max_connections', 120, "the primary's" ], [ 'work_mem', '7MB', "the primary's" ],
-    [ 'max_prepared_transactions', 5, "the cluster's" ], [ 'temp_buffers', '9MB', 'its own' ];
+    [ 'max_prepared_transactions', 5, "the cluster's" ], [ 'temp_buffers', '9MB', 'its own' ],
+    [ 'max_worker_processes', 16, "after three invitations, pg_ha's needs only once in" ];
 $cluster->poll('paris', q{SELECT current_setting('shop.owner', true), current_setting('wal_receiver_create_temp_slot')},
     "O'Brien\\|off", "it has the settings of the primary's postgresql.conf, except the refused one");
 like(psql('paris', 'postgres', $join), qr/member of that cluster already/, 'ha_join() can be repeated');

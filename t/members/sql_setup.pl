@@ -70,6 +70,7 @@ psql('db1', "CREATE ROLE app LOGIN PASSWORD 'secret'");
 my $output = psql('db1', $on_first);
 my ($invitation) = $output =~ /^(cluster=\S+)$/m or BAIL_OUT($output);
 unlike($output, qr/WARNING|ERROR/, 'the first server lacks nothing');
+wait_for('db1', "SELECT ha_is_primary(), current_setting('max_worker_processes')", qr/\At\|16$/, 'it has restarted');
 wait_for('db1', 'SHOW pg_ha.config_version', qr/\A1 /, 'it has shared its configuration');
 
 psql('db3', 'CREATE EXTENSION pg_ha');
@@ -91,6 +92,8 @@ manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
 is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")
     for qw(db2 db3);
 is(psql($_, 'SHOW shared_preload_libraries'), "auto_explain, pg_ha\n", "$_ has db1's libraries") for qw(db1 db2 db3);
+is(psql($_, 'SHOW max_worker_processes; SHOW max_wal_senders; SHOW max_replication_slots'), "16\n16\n18\n",
+    "$_ has the limits that create gives") for qw(db1 db2 db3);
 
 my $doctor = $hosts->run('db2', 'pg_hactl doctor')->{text};
 like($doctor, qr/^ok +rewind .*^\d+ to fix$/ms, 'doctor runs its checks');

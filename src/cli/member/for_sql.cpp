@@ -44,9 +44,10 @@ void require_server(const CommandLine &line, const LocalServer &server) {
 // ---- ha_invite() ----
 
 // The server has no restart ahead, so a setting that needs one is left to the user.
-void write_first_settings(const LocalServer &server, const std::string &conninfo) {
-    Settings missing = common_settings(settings_of(server));
-    Settings settings = {{"pg_ha.replication_conninfo", conninfo}};
+void write_first_settings(const LocalServer &server, const std::string &conninfo, bool adds_needs) {
+    Settings settings = adds_needs ? limits_with_needs(settings_of(server)) : Settings{};
+    Settings missing = common_settings(overlay(settings, settings_of(server)));
+    settings["pg_ha.replication_conninfo"] = conninfo;
     settings.insert(missing.extract("wal_keep_size"));
     const std::string file = server.directory + "/postgresql.auto.conf";
     write_configuration(file, edit_settings(os::read_for_edit(file), missing_settings(server, settings)));
@@ -57,7 +58,8 @@ void write_first_settings(const LocalServer &server, const std::string &conninfo
         std::cerr << "A member needs these lines in postgresql.conf, and a restart:\n" << edit_settings("", missing);
 }
 
-int prepare_invitation(const LocalServer &server, const std::vector<std::string> &networks, bool is_first) {
+int prepare_invitation(const LocalServer &server, const std::vector<std::string> &networks, bool is_first,
+                       bool adds_needs) {
     const std::string passwords = password_file(server, {});
     const ReadSetting setting = settings_of(server);
     const FirstLogin login =
@@ -76,7 +78,7 @@ int prepare_invitation(const LocalServer &server, const std::vector<std::string>
     }
     invitation.has_tls = Conninfo(is_first ? login.conninfo : present).get("channel_binding") == "require";
     if (creates_login || (is_first && login.conninfo != present))
-        write_first_settings(server, login.conninfo);
+        write_first_settings(server, login.conninfo, adds_needs);
     if (login.hba.is_needed())
         write_configuration(login.hba.file, login.hba.text());
     std::cout << to_text(invitation) << "\n";
@@ -239,14 +241,16 @@ Action prepare_invite_command(CommandLine &line) {
     LocalServer server;
     std::string networks;
     bool is_first = false;
+    bool adds_needs = false;
     add_server_options(line, server);
     line.option("networks", "LIST", networks, "networks from which members may log in");
     line.flag("first", is_first, "the server is the only member, and may lack a login for others");
+    line.flag("add-needs", adds_needs, "add pg_ha's workers, WAL senders and slots to the limits");
     line.parse({.description = "ha_invite() runs this command, which prints the invitation.",
                 .usage = {"-D DIRECTORY --config-file FILE [OPTION]..."},
                 .exit_status = internal_exit_status});
     require_server(line, server);
-    return [=] { return prepare_invitation(server, split_list(networks), is_first); };
+    return [=] { return prepare_invitation(server, split_list(networks), is_first, adds_needs); };
 }
 
 Action prepare_config_command(CommandLine &line) {

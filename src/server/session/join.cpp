@@ -9,6 +9,7 @@
 #include "core/address_text.hpp"
 #include "driver/members_role.hpp"
 #include "driver/rejoin_journal.hpp"
+#include "driver/standbys_query.hpp"
 #include "driver/state_file.hpp"
 #include "net/addresses.hpp"
 #include "os/files.hpp"
@@ -149,6 +150,13 @@ bool is_only_server(const Snapshot &cluster) {
            std::count_if(cluster.members, cluster.members + cluster.member_count, is_server) == 1;
 }
 
+bool is_followed_by_standbys() {
+    SPI_connect();
+    const bool is_followed = first_value(has_standbys_query)[0] == 't';
+    SPI_finish();
+    return is_followed;
+}
+
 // In the caller's transaction. If that is rolled back, the next call of ha_invite() creates the role.
 void create_members_role(const char *password, const char *schema) {
     const char *verb = OidIsValid(get_role_oid(members_role, true)) ? "ALTER" : "CREATE";
@@ -263,8 +271,13 @@ Datum ha_invite(PG_FUNCTION_ARGS) {
                         errhint("Members log in to that database. Run CREATE EXTENSION pg_ha and this call there.")));
     char *networks = OidOutputFunctionCall(F_ARRAY_OUT, PG_GETARG_DATUM(0));
     networks = pnstrdup(networks + 1, strlen(networks) - 2); // without the braces
-    char *output =
-        run_prepare("prepare an invitation", is_first ? "invite --first" : "invite", {"--networks", networks});
+    const bool adds_needs = is_first && guc_replication_conninfo[0] == '\0' && !is_followed_by_standbys();
+    const char *command = is_first ? "invite --first" : "invite";
+    char *output = run_prepare("prepare an invitation", adds_needs ? "invite --first --add-needs" : command,
+                               {"--networks", networks});
+    if (adds_needs)
+        ereport(NOTICE, (errmsg("the limits of workers, WAL senders and slots were raised by what pg_ha needs"),
+                         errhint("To apply them, run SELECT ha_restart() here before other servers join.")));
     if (is_first || networks[0] != '\0')
         kill(PostmasterPid, SIGHUP);
 
