@@ -67,7 +67,7 @@ like($cluster->sql('london', q{SELECT pg_sleep(1.5); SELECT problem FROM ha_heal
 $cluster->sql('london', q{ROLLBACK PREPARED 'forgotten'});
 ends('london', 'vacuum_held_transactions');
 
-$cluster->poll($_, 'SELECT count(*), count(problem) FROM ha_health', '12|0', "nothing troubles $_") for $cluster->names;
+$cluster->poll($_, 'SELECT count(*), count(problem) FROM ha_health', '13|0', "nothing troubles $_") for $cluster->names;
 cmp_ok(abs(value('paris', 'clock_offset_seconds')), '<', 1, 'a standby compares clocks');
 is(value('london', 'clock_offset_seconds'), 'null', 'with the primary, which has nobody to compare with');
 is(value('paris', 'archive_failure_seconds'), 'null', 'a standby archives nothing');

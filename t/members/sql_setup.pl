@@ -88,6 +88,16 @@ for my $host (qw(db2 db3)) {
 my $is_whole = 'SELECT failover_possible AND voters = 3 AND (SELECT bool_and(in_sync_set AND lag_bytes = 0'
     . ' AND problem IS NULL) FROM ha_members) FROM ha_cluster';
 wait_for('db1', $is_whole, qr/\At$/, 'the cluster has three voters');
+my $crash = q{FROM ha_health WHERE "check" = 'no_restart_after_crash'};
+wait_for('db1', "SELECT problem $crash", qr/\Asystemd does not start/, 'ha_health names what SQL cannot do');
+my ($command) = psql('db1', "SELECT hint $crash") =~ /run: (.*)/;
+for my $host (qw(db1 db2 db3)) {
+    my $result = $hosts->run($host, $command);
+    is($result->{status}, 0, "the hint's command works on $host") or diag($result->{text});
+    like($hosts->run($host, "systemctl show -p Restart $unit")->{text}, qr/on-failure/, '... and changes the unit');
+    wait_for($host, "SELECT value, problem $crash", qr/\A0\|$/, '... which ends the problem');
+}
+wait_for('db1', $is_whole, qr/\At$/, 'the cluster is still whole');
 manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
 is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")
     for qw(db2 db3);
@@ -96,9 +106,9 @@ is(psql($_, 'SHOW max_worker_processes; SHOW max_wal_senders; SHOW max_replicati
     "$_ has the limits that create gives") for qw(db1 db2 db3);
 
 my $doctor = $hosts->run('db2', 'pg_hactl doctor')->{text};
-like($doctor, qr/^ok +rewind .*^\d+ to fix$/ms, 'doctor runs its checks');
+like($doctor, qr/^ok +rewind /m, 'doctor runs its checks');
 my @findings = grep {/^FAIL/} split /\n/, $doctor;
-is(join("\n", grep { !/systemd/ } @findings), '', 'doctor asks only for what needs root');
+is(join("\n", grep { !/systemd/ || /after a crash/ } @findings), '', 'doctor asks for nothing more');
 
 # The primary's last WAL stays on its host.
 psql('db1', 'INSERT INTO orders VALUES (101)');

@@ -11,6 +11,7 @@
 #include "shared/logical_slots.hpp"
 #include "shared/shmem.hpp"
 #include "tls_files.hpp"
+#include "unit_check.hpp"
 
 extern "C" {
 #include "access/twophase.h"
@@ -248,10 +249,27 @@ double slots_lost(HealthRow *row) {
     return own.is_primary ? own.lost_count : NAN;
 }
 
+// pg_hactl create changes the unit just after the cluster has begun, so the problem has to last.
+double no_restart_after_crash(HealthRow *row) {
+    static Standstill lack;
+    double value = NAN;
+    char cluster[64] = "";
+    (void)run_cpp([&] {
+        strlcpy(cluster, cluster_of_own_unit().c_str(), sizeof(cluster));
+        if (cluster[0] != '\0' && shared->fence.is_armed())
+            value = unit_may_restart(cluster) ? 0 : 1;
+    });
+    if (lack.seconds(value > 0, 0) >= 10) {
+        strlcpy(row->problem, "systemd does not start this server again after a crash", sizeof(row->problem));
+        snprintf(row->hint, sizeof(row->hint), "As root on its host, run: PGCLUSTER=%s pg_hactl create", cluster);
+    }
+    return value;
+}
+
 struct Check {
     const char *name;
     double (*look)(HealthRow *row); // NAN: does not apply here
-    const char *hint;
+    const char *hint;               // null: `look` writes it
 };
 
 constexpr Check checks[] = {
@@ -273,6 +291,7 @@ constexpr Check checks[] = {
      "See ha_slots. Logical slots survive from PostgreSQL 17 on. To accept the risk, add slots_at_risk to pg_ha.ignored_checks."},
     {"slots_lost", slots_lost,
      "Switch over to a standby that has a copy. Or create each slot again, and reload its consumer. Or run SELECT ha_forget_slot('NAME')."},
+    {"no_restart_after_crash", no_restart_after_crash, nullptr},
 };
 static_assert(std::size(checks) == ha_checks_max);
 static_assert(std::string_view(checks[ha_wal_stall_row].name) == "wal_stall_seconds");
@@ -300,7 +319,7 @@ long watch_health() {
         *row = {};
         strlcpy(row->name, checks[i].name, sizeof(row->name));
         row->value = checks[i].look(row);
-        if (row->problem[0] != '\0')
+        if (row->problem[0] != '\0' && checks[i].hint != nullptr)
             strlcpy(row->hint, checks[i].hint, sizeof(row->hint));
         if (i == ha_wal_stall_row && table.rows[ha_checks_max - 1].name[0] != '\0')
             shared->health.write(table); // the next look may wait for the same disk

@@ -136,7 +136,7 @@ struct ManagerNote {
 
 // ---- health ------------------------------------------------------------------------------------
 
-inline constexpr int ha_checks_max = 11;
+inline constexpr int ha_checks_max = 12;
 inline constexpr int ha_wal_stall_row = 1;
 
 struct HealthRow {
