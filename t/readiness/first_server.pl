@@ -48,7 +48,7 @@ psql('port=5432', q{CREATE ROLE app LOGIN PASSWORD 'secret'; CREATE ROLE "shop #
 
 local $ENV{PGCLUSTER} = "$major/db1";
 my @create = qw(create --restart --network 10.77.0.0/24 --advertise-address 10.77.0.1 -c pg_ha.lease_duration=3s);
-$ctl->says(0, qr/pg_hba[.]conf.*search_path.*WARNING: .* not get wal_receiver_create_temp_slot/s,
+$ctl->says(0, qr/WARNING: .* not get wal_receiver_create_temp_slot.*from now on.*pg_hba[.]conf.*search_path/s,
     'create names what it shares, and what it cannot', @create);
 $ctl->says(0, qr/member of a cluster already/, 'create can be repeated', @create);
 is(psql('port=5432', 'SELECT max(version) FROM public.ha_config_history'), 1, '... which makes no second version');

@@ -27,7 +27,7 @@ constexpr const char *changed_settings =
     " WHERE f.sourcefile NOT LIKE '%/postgresql.auto.conf' AND ((s.reset_val = s.boot_val) IS NOT TRUE"
     "  OR f.name IN (SELECT lower(split_part(unnest(setconfig), '=', 1)) FROM pg_db_role_setting))";
 
-// Both patterns are also read by PostgreSQL.
+// PostgreSQL reads both patterns.
 constexpr const char *settings_of_member =
     "(pg_ha[.]|primary_|recovery_target|bonjour).*|data_directory|(config|hba|ident|external_pid)_file|"
     "listen_addresses|port|cluster_name|syslog_ident|dynamic_shared_memory_type|"
@@ -36,8 +36,8 @@ constexpr const char *settings_of_member =
 constexpr const char *settings_of_host = "ssl|lc_messages|huge_page.*|recovery_min_apply_delay|unix_socket_.*|"
                                          "ssl_passphrase.*|[^.]*(file|_dir|_directory)";
 
-// The steps of copy_configuration(), for the session of ha_invite(). They follow the declaration of `entries`. An entry
-// is a line of postgresql.conf, and an empty one stands for the rules. The code P0T00 rolls a successful trial back.
+// Stores all that the cluster accepts. These steps follow the declaration of `entries`. An entry is a line of
+// postgresql.conf, and an empty one stands for the rules. The code P0T00 rolls a successful trial back.
 // Without a worker slot, nothing could be shared, so that error ends the call.
 constexpr const char *steps_of_sharing = R"(
     hba bytea := decode(current_setting('pg_ha_share.hba'), 'hex');
@@ -51,7 +51,7 @@ BEGIN
     FOR attempt IN 1..2 LOOP
         BEGIN
             EXECUTE store USING array_to_string(entries, chr(10)), hba, ident;
-            RAISE NOTICE 'from now on, change these with ha_config_set() or ha_config_replace(): %', concat_ws(', ',
+            RAISE NOTICE 'from now on, change these with "pg_hactl config" or ha_config_set(): %', concat_ws(', ',
                 CASE WHEN hba <> '' THEN 'the TCP lines of pg_hba.conf' END,
                 (SELECT string_agg(split_part(e, ' ', 1), ', ') FROM unnest(entries) e));
             RETURN;
@@ -86,21 +86,10 @@ std::string set_in_transaction(const std::string &name, const std::string &text)
     return "set_config('pg_ha_share." + name + "', '" + os::to_hex(bytes) + "', true)";
 }
 
-bool is_shareable(const std::string &name) {
-    static const std::regex of_host(settings_of_host);
-    return !describes_member(name) && !std::regex_match(name, of_host);
-}
-
 struct SharedContent {
-    Settings settings{};
     std::string hba{};
     std::string ident{};
 };
-
-void warn_of_unshared(const std::string &what, const std::string &why) {
-    std::cerr << "WARNING:  the other members will not get " << what << ": " << why
-              << "\nHINT:  Put that into each member's own files.\n";
-}
 
 // Without blank lines and comments, and with continued lines joined.
 std::vector<std::string> rule_lines(const std::string &text) {
@@ -139,60 +128,14 @@ bool read_rules(const LocalServer &server, SharedContent &content) {
     return true;
 }
 
-// Returns the reason for a refusal, or an empty text.
-std::string store_content(Session &session, const SharedContent &content, bool only_validate) {
-    const std::string call = "SELECT " + session.required_schema() + "ha_config_replace($1, $2, $3)";
-    std::string refusal;
-    session.ask("BEGIN");
-    try {
-        session.ask(call, {edit_settings("", content.settings), content.hba, content.ident});
-    } catch (const Failure &failure) {
-        if (failure.status() == exit_unreachable)
-            throw;
-        refusal = failure.what();
-    }
-    session.ask(only_validate || !refusal.empty() ? "ROLLBACK" : "COMMIT");
-    return refusal;
-}
-
-SharedContent acceptable_part(Session &session, const SharedContent &content) {
-    SharedContent accepted;
-    std::map<std::string, std::string> refused; // by reason
-    const auto accepts = [&](const std::string &what, const SharedContent &part) {
-        const std::string refusal = store_content(session, part, true);
-        if (!refusal.empty())
-            refused[refusal] += (refused[refusal].empty() ? "" : ", ") + what;
-        return refusal.empty();
-    };
-    if (!content.hba.empty() && accepts("the lines of pg_hba.conf", {{}, content.hba, content.ident}))
-        accepted = {{}, content.hba, content.ident};
-    for (const auto &setting : content.settings)
-        if (accepts(setting.first, {{setting}}))
-            accepted.settings.insert(setting);
-    for (const auto &[why, what] : refused)
-        warn_of_unshared(what, why);
-    return accepted;
-}
-
 void copy_configuration(const LocalServer &server) {
     Session session = superuser_session(server);
-    SharedContent content;
-    const Answer settings = session.ask(changed_settings);
-    for (std::size_t row = 0; row < settings.rows(); row++)
-        if (is_shareable(settings.text(row, "name")))
-            content.settings[settings.text(row, "name")] = settings.text(row, "setting");
-    if (can_share_rules(server))
-        read_rules(server, content);
-    if (!store_content(session, content, false).empty()) {
-        content = acceptable_part(session, content);
-        if (const std::string refusal = store_content(session, content, false); !refusal.empty())
-            return warn_of_unshared("this server's configuration", refusal);
-    }
-    std::string names = content.hba.empty() ? "" : "the TCP lines of pg_hba.conf";
-    for (const auto &[name, value] : content.settings)
-        names += (names.empty() ? "" : ", ") + name;
-    if (!names.empty())
-        std::cout << "  from now on, change these with \"pg_hactl config\": " << names << "\n";
+    const std::string statements = statements_for_sharing(server);
+    const std::size_t second = statements.find('\n');
+    session.ask("BEGIN");
+    session.ask(statements.substr(0, second));
+    session.run(statements.substr(second), {});
+    session.ask("COMMIT");
     wait_for_shared_configuration(session);
 }
 

@@ -22,8 +22,8 @@ bool can_share_rules(const LocalServer &server);
 // The server is a running member, except in a dry run. What the cluster refuses is left out, with a warning.
 void share_configuration(const Steps &steps, const LocalServer &server);
 
-// The same as a SELECT and a DO, for the session of ha_invite(), because pg_hactl may have no superuser's login. They
-// also share files in the data directory, which ha_join() does not copy. They need pg_catalog as the search path.
+// The SELECT and, from the second line on, the DO that share it, in one transaction with pg_catalog as the search path.
+// ha_invite() runs them in its own session, because pg_hactl may have no superuser's login there.
 std::string statements_for_sharing(const LocalServer &server);
 
 // Waits a while for a member to load the cluster's version.
