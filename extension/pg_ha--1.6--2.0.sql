@@ -50,6 +50,7 @@ COMMENT ON FUNCTION ha_forget_slot(text) IS 'Acknowledges that a replication slo
 GRANT EXECUTE ON FUNCTION ha_forget_slot(text) TO PUBLIC;
 
 /* The comment of each object that users need not know begins with the same word. */
+COMMENT ON FUNCTION ha_cluster_status() IS 'Internal: read the view ha_cluster instead';
 COMMENT ON FUNCTION ha_link_status() IS 'Internal: read the view ha_links instead';
 COMMENT ON FUNCTION ha_slot_status() IS 'Internal: read the view ha_slots instead';
 COMMENT ON FUNCTION ha_health_status() IS 'Internal: read the view ha_health instead';

@@ -51,7 +51,7 @@ CREATE FUNCTION ha_cluster_status(
     OUT expected_failover_time interval, OUT health text, OUT writable boolean, OUT problems text[],
     OUT successor text) RETURNS record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
-COMMENT ON FUNCTION ha_cluster_status() IS 'The row of the view ha_cluster';
+COMMENT ON FUNCTION ha_cluster_status() IS 'Internal: read the view ha_cluster instead';
 CREATE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
 COMMENT ON VIEW ha_cluster IS
     'The cluster in one row: who leads, who decides, whether a failover is possible, and why not';

@@ -61,7 +61,7 @@ constexpr DefectHint defect_hints[] = {
     {"lacks_slots", "After a change of primary, a copy needs some seconds. If this lasts, that member's reason in "
                     "ha_members says why. After a re-clone, start the slot's consumer."},
     {"not_checked", "If no worker slot is free, raise max_worker_processes on all members, and run \"pg_hactl restart "
-                    "--rolling\". Otherwise its log says why."},
+                    "--rolling\". If the schema check is full, drop objects that fail. Otherwise its log says why."},
 };
 
 std::string consequence_of(const Answer &rows, std::size_t row) {
