@@ -83,7 +83,9 @@ my %pid = map { $_ => $hosts->run($_, "systemctl show -p MainPID $unit")->{text}
 for my $host (qw(db2 db3)) {
     $output = psql($host, $on_others =~ s/INVITATION/$invitation/r);
     like($output, qr/^this server \($host\) restarts/m, "$host joins");
-    unlike($output, qr/WARNING|ERROR|FATAL/, '... without a warning');
+    ok($output =~ s/WARNING: .* lose their effect:\n +shared_buffers is '32MB', and will be '20MB'\nHINT//,
+        "... and says that db1's value replaces its own");
+    unlike($output, qr/WARNING|ERROR|FATAL/, '... without another warning');
 }
 my $is_whole = 'SELECT failover_possible AND voters = 3 AND (SELECT bool_and(in_sync_set AND lag_bytes = 0'
     . ' AND problem IS NULL) FROM ha_members) FROM ha_cluster';
