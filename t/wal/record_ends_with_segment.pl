@@ -85,6 +85,9 @@ subtest 'the new primary lives, and writes little' => sub {
     my (undef, $new, $standby) = die_at_end_of_segment();
     my $log = $cluster->log_size($standby);
     commit_rows($cluster, $new, 20);
+    my $committed = $cluster->sql($new, 'SELECT now()');
+    $cluster->poll($new, "SELECT now() - last_heard > '$committed' FROM ha_members WHERE name = '$standby'", 't',
+        "$standby has sent a heartbeat since");
     my $ahead = "SELECT lsn > pg_current_wal_flush_lsn() FROM ha_members WHERE name = '$standby'";
     is($cluster->sql($new, $ahead), 'f', "$standby reports no WAL that it lacks");
     $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', rows_on($cluster, $new),
