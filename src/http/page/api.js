@@ -6,6 +6,7 @@
  * @typedef {object} Resources A row of ha_resources. Null means "unknown".
  * @property {number} age_seconds
  * @property {boolean} current
+ * @property {string} starved
  * @property {?number} cpu_cores
  * @property {?number} cpu_used_ratio
  * @property {?number} cpu_pressure_ratio
