@@ -1,10 +1,16 @@
 # Builds everything that needs no PostgreSQL server headers: core, driver, net, simulator, unit tests.
 # The server module is built by the Makefile (PGXS) and links the very same archives.
 # One folder is one target; its sources are the folder's *.cpp, so no list can drift.
-cmake_minimum_required(VERSION 3.20)
+cmake_minimum_required(VERSION 4.4)
 project(pg_ha LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+# Clang compiles only the sanitized tests and the fuzzer, with GCC's C++ library.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+  message(FATAL_ERROR "pg_ha needs GCC 16, and this is ${CMAKE_CXX_COMPILER_VERSION}. scripts/toolchain installs it.")
+endif()
+
+set(CMAKE_CXX_STANDARD 23)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF) # there are none, and CMake makes no unity build of files that it scans
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
@@ -15,7 +21,7 @@ set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1") # enough for a backtrace; all of -
 add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch)
 
 # The build type of scripts/demo and of the basic tier of scripts/test.
-set(CMAKE_CXX_FLAGS_QUICK "-O0 -g0 -Wno-unknown-warning-option")
+set(CMAKE_CXX_FLAGS_QUICK "-O0 -g0")
 if(CMAKE_BUILD_TYPE STREQUAL Quick)
   foreach(component witness router)
     install(CODE [[message(FATAL_ERROR "This build is not optimized, and must not be installed.")]] COMPONENT ${component})
@@ -116,7 +122,7 @@ add_executable(witness src/witness/main.cpp)
 set_target_properties(witness PROPERTIES OUTPUT_NAME pg_ha_witness)
 target_link_libraries(witness pg_ha_witness)
 if(Protobuf_USE_STATIC_LIBS)
-  target_link_options(witness PRIVATE -static-libstdc++ -static-libgcc)
+  target_link_options(witness PRIVATE -static-libgcc)
 endif()
 target_link_options(witness PRIVATE -Wl,--gc-sections -Wl,-z,relro,-z,now)
 include(GNUInstallDirs)
@@ -233,6 +239,7 @@ if(libpq_include AND libpq_library AND json_include)
   target_link_libraries(pg_ha_cli PUBLIC pg_ha_client pg_ha_member pg_ha_net pg_ha_routing pg_ha_http ${program_options_library})
   target_link_libraries(pg_ha_cli PUBLIC archive) # decompresses archived WAL
   target_link_libraries(pg_ha_cli PUBLIC absl_time absl_time_zone)
+  target_compile_options(pg_ha_cli PUBLIC -Wno-cpp) # Debian's Abseil includes the former header <ciso646>
   target_include_directories(pg_ha_cli SYSTEM PUBLIC ${json_include})
   # Each unit would spend about a third of its time on these.  Only GCC's precompiled headers work with ccache as they are.
   if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
@@ -436,5 +443,16 @@ foreach(target ${targets})
     add_dependencies(unit_tests ${target})
   else()
     add_dependencies(programs ${target})
+  endif()
+endforeach()
+
+# What gets installed contains GCC's C++ library, because a host's own may be older. That copy stays hidden from the
+# host's libraries, which load theirs.
+foreach(program witness router rejoin cli webhook pg_hactl_planted)
+  if(TARGET ${program})
+    get_target_property(type ${program} TYPE)
+    if(type STREQUAL EXECUTABLE)
+      target_link_options(${program} PRIVATE -static-libstdc++ -Wl,--exclude-libs,ALL)
+    endif()
   endif()
 endforeach()

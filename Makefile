@@ -23,7 +23,7 @@ PG_CPPFLAGS = -Isrc/server -I$(BUILD)/include/http -I$(BUILD)/include/web -I$(BU
 # For libpq-fe.h.  Its directory may have the pg_config.h of another major version, so it comes last.
 PG_CPPFLAGS += -idirafter $(includedir)
 # A PostgreSQL without translations makes macros of the names in libintl.h, which libstdc++ includes: it has to come first.
-PG_CXXFLAGS = -include libintl.h -std=c++20 -O2 -g1 -Wall -Wextra -Wno-register -Wno-unused-parameter -MMD -MP
+PG_CXXFLAGS = -include libintl.h -std=c++23 -O2 -g1 -Wall -Wextra -Wno-register -Wno-unused-parameter -MMD -MP
 # exports.map hides our symbols, so the compiler may inline them.
 PG_CXXFLAGS += -fno-semantic-interposition
 # Debian 13 passes its C flags in COPT.
@@ -36,7 +36,8 @@ ifneq ($(filter all% install% pg_ha.so,$(or $(MAKECMDGOALS),all)),)
 $(error $(BUILD) is not optimized, and must not be installed; leave out BUILD)
 endif
 endif
-SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite $(libpq) -lssl -lcrypto -lstdc++ -Wl,--version-script=src/server/exports.map
+# The server may have loaded an older C++ library, through ICU or LLVM, so the module contains its own.
+SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite $(libpq) -lssl -lcrypto -l:libstdc++.a -lm -Wl,--version-script=src/server/exports.map
 
 PG_CONFIG  ?= pg_config
 PGXS       := $(shell $(PG_CONFIG) --pgxs)

@@ -12,7 +12,8 @@ Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
 License:       PostgreSQL%{?dygraphs: AND MIT}
 Source0:       pg_ha-%{version}.tar.gz
-BuildRequires: abseil-cpp-devel boost-devel cmake gcc-c++ json-devel libarchive-devel libcurl-devel libidn-devel libpq-devel make ninja-build openssl-devel
+BuildRequires: abseil-cpp-devel boost-devel json-devel libarchive-devel libcurl-devel libidn-devel libpq-devel make ninja-build openssl-devel
+BuildRequires: cmake >= 4.4 gcc-c++ >= 16 libstdc++-static
 BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel protobuf-lite-devel systemd-rpm-macros
 # An older minor release may lack a symbol that these headers use.
 Requires:      postgresql%{pgmajor}-server >= %(%{pginstdir}/bin/pg_config --version 2>/dev/null | cut -d ' ' -f 2 | grep . || echo %{pgmajor})

@@ -26,11 +26,16 @@ jobs:
       - name: Install git, because a release is built from a clone
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates git
+          apt-get install -y --no-install-recommends bzip2 ca-certificates git
           git config --system --add safe.directory '*'
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: scripts/toolchain
       - run: apt-get build-dep -y .
       - run: scripts/release /srv/pg_ha
       - uses: actions/upload-artifact@v4

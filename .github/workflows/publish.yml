@@ -30,6 +30,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - run: scripts/toolchain
       - run: printenv KEY | gpg --batch --import
         env:
           KEY: ${{ secrets.PUBLISH_KEY }}

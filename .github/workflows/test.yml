@@ -36,6 +36,10 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+      - run: scripts/toolchain
       - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()

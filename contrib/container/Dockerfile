@@ -27,12 +27,17 @@ RUN mkdir -p /etc/postgresql-common && echo 'create_main_cluster = false' >>/etc
  && rm -rf /var/lib/apt/lists/* && install -d -o postgres -g postgres /etc/pg_ha \
  && install -d -o postgres -g postgres -m 1777 /var/lib/postgresql/data /var/run/postgresql
 
+FROM mambaorg/micromamba:2 AS micromamba
+
 FROM server AS build
 ARG PG_MAJOR
 WORKDIR /build/pg_ha
 COPY debian/control debian/
 RUN apt-get update && apt-get build-dep -y --no-install-recommends . \
  && apt-get install -y --no-install-recommends ccache postgresql-server-dev-${PG_MAJOR}
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+COPY scripts/toolchain scripts/
+RUN scripts/toolchain
 COPY . .
 ARG DEB_BUILD_OPTIONS=
 RUN --mount=type=cache,target=/root/.cache/ccache echo ${PG_MAJOR} >debian/pgversions && dpkg-buildpackage -us -uc -b

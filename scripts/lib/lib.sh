@@ -96,7 +96,7 @@ refresh_lists() {
 
 need_debian() {
     command -v dpkg-query >/dev/null && return
-    die 2 "this script installs and finds packages on Debian only.  Elsewhere install a C++20 compiler, make, CMake, Ninja," \
+    die 2 "this script installs and finds packages on Debian only.  Elsewhere install GCC 16, make, CMake 4.4, Ninja," \
         "PostgreSQL $oldest_postgres to $newest_postgres with its server headers, libpq, libcurl, Boost, OpenSSL 3, protobuf, libarchive," \
         "Abseil, libidn and nlohmann-json, each with its headers; then run: make && make install"
 }
@@ -415,20 +415,24 @@ run_logged() {
     return "$status"
 }
 
-# Warnings are errors with the compilers of Debian 12, and always in continuous integration.  Newer compilers find new things.
+# Warnings are errors with GCC 16, and always in continuous integration.  Newer compilers find new things.
 # No warning ends the build of a newcomer's first commands.
-warnings_are_errors() { [ -z "$is_quick" ] && { [ -n "${CI:-}" ] || [ "$(g++ -dumpversion)" = 12 ]; }; }
+warnings_are_errors() { [ -z "$is_quick" ] && { [ -n "${CI:-}" ] || [ "$(g++ -dumpversion | cut -d . -f 1)" = 16 ]; }; }
 
 # The demo and the basic tier share a build without optimization, which compiles in half the time.  It has a directory
 # of its own, also for pg_ha.so, so that nothing that installs, packages or measures pg_ha finds its objects.
-# Clang compiles CMake's part, as for the sanitizers, because it is a third faster.  Debian's server headers bring it along.
 use_quick_build() { build=$build/quick is_quick=yes; }
 
 module_file() { if [ -n "$is_quick" ]; then echo "$build/pg_ha.so"; else echo "$root/pg_ha.so"; fi; }
 
+# Clang compiles the sanitized tests and the fuzzer, with GCC's C++ library.
+clang=clang++-22
+clang_packages=(clang-22 libclang-rt-22-dev)
+with_gcc_library() { echo "--gcc-install-dir=$(dirname "$(g++ -print-libgcc-file-name)")"; }
+
 # configure DIRECTORY [OPTION]...
 configure() {
-    cmake -S "$root" -B "$@" -G Ninja ${is_quick:+-DCMAKE_BUILD_TYPE=Quick -DCMAKE_CXX_COMPILER=clang++} \
+    cmake -S "$root" -B "$@" -G Ninja ${is_quick:+-DCMAKE_BUILD_TYPE=Quick} \
         -DCMAKE_COMPILE_WARNING_AS_ERROR="$(warnings_are_errors && echo ON || echo OFF)"
 }
 
@@ -536,7 +540,10 @@ stage_release() {
         local targets=(rejoin cli)
         [ ! -d "$root/src/router" ] || targets+=(router)
         [ -z "${only_server:-}" ] || targets=(rejoin)
-        export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root
+        # Each release is built as it was released, with Debian's own compilers.
+        # Without optimization, its Clang is a third faster than its GCC.
+        [ -n "${3:-}" ] || export CXX=clang++
+        export PATH=/usr/lib/ccache:/usr/bin:$PATH CCACHE_BASEDIR=$root
         [ -n "${3:-}" ] || export CMAKE_BUILD_TYPE=None MAKEFLAGS='COPT=-O0\ -g0'
         warnings_are_errors() { false; }
         build_targets "${targets[@]}" || die 1 "the build of $commit failed"

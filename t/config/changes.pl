@@ -116,7 +116,8 @@ chmod 0640, "$etc/rules";
 admin('ALTER FUNCTION ha_config_peer RENAME TO of_a_later_release');
 $cluster->poll($_, q{SELECT to_regproc('ha_config_peer')}, '', "$_ lacks the function") for qw(paris rome);
 like(admin(q{SELECT ha_config_set('jit', 'on')}),
-    qr/55000: member "paris".*has not replayed the creation or the update/, 'a member that lacks the function is named');
+    qr/55000: member "paris".*has not replayed the creation or the update/,
+    'a member that lacks the function is named');
 admin('ALTER FUNCTION of_a_later_release RENAME TO ha_config_peer');
 is(all_files(), $before, 'no file was touched, and none is left over');
 restart('paris');

@@ -20,7 +20,7 @@ clean_up() {
 # Unlike them, it can reach Debian's mirror.
 in_common() {
     run_logged "$1" "$root/t/lib/hosts/confined" chroot "$dir/common/root" \
-        env -i PATH=/usr/lib/ccache:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C \
+        env -i PATH=/usr/lib/ccache:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C \
         DEBIAN_FRONTEND=noninteractive sh -ec "$(cat)" || die 1 "the common system cannot be made"
 }
 

@@ -13,7 +13,7 @@ namespace pg_ha::cli {
 namespace {
 
 // The copies of the returned function share the results.
-template <class... Key, class Function> auto cached(Function function) {
+template <class... Key, class Function> auto cached(const Function &function) {
     using Value = std::invoke_result_t<Function, Key...>;
     const auto results = std::make_shared<std::map<std::tuple<Key...>, Value>>();
     return [function, results](const Key &...key) -> const Value & {

@@ -24,7 +24,7 @@ const char *result_of(const ComparedMember &member) {
 
 // Returns how to repair a member that has wrong pages, or nothing if a re-clone might lose an intact page.
 std::optional<std::string> reclone_advice(const std::list<ComparedMember> &members, const ComparedMember &member) {
-    const std::string advice =
+    std::string advice =
         "Re-clone " + member.address.name + " with \"pg_hactl reinit\" on its host. Until then it is not elected.";
     const auto source = std::ranges::find_if(members, &ComparedMember::is_intact);
     if (source == members.end() || !member.problem.empty())

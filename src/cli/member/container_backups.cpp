@@ -33,7 +33,7 @@ bool has_setup_flag(const ContainerBackups &backups, const char *flag) {
 // Returns this host's repository, if the options would not change it. That needs no other host, and no storage.
 std::optional<Repository> unchanged_repository(const ContainerBackups &backups, const LocalServer &server) {
     try {
-        const Repository present =
+        Repository present =
             host_repository(server, has_setup_flag(backups, "--second") ? Which::second : Which::first);
         const Repository wanted = backups.applied_to(present);
         if (wanted.options == present.options && wanted.stanza() == present.stanza())

@@ -63,7 +63,7 @@ bool router_is_installed(const std::string &unit) { return systemctl({"cat", uni
 bool router_is_active(const std::string &unit) { return systemctl({"is-active", unit}).status == 0; }
 
 // Such text needs no quotes or escapes anywhere in a unit file.
-const std::string &unit_word(const std::string &text, const std::string &what, bool is_address = false) {
+std::string unit_word(const std::string &text, const std::string &what, bool is_address = false) {
     if (!std::regex_match(text, std::regex(is_address ? R"([-._:*,\[\]A-Za-z0-9]+)" : "[-+./_@=,A-Za-z0-9]+")))
         throw Failure(what + " \"" + text + "\" cannot be written to the router's systemd unit",
                       "Use a value without spaces and special characters, or run pg_ha_router with your own unit.");

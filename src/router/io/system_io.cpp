@@ -30,7 +30,7 @@ Io::Operation SystemIo::connect(const Address &address, Connected done) {
 Io::Operation SystemIo::resolve(const Endpoint &host, Resolved done) {
     const auto resolver = std::make_shared<tcp::resolver>(*this);
     const auto finish = [wanted = std::weak_ptr(resolver), done = std::move(done)](const error_code &error,
-                                                                                   auto found) {
+                                                                                   const auto &found) {
         if (!wanted.expired())
             done({found.begin(), found.end()}, error.message());
     };

@@ -87,7 +87,7 @@ template <class Body> Attempt attempt(const std::string &action, const Body &bod
 // A missing dependency has the same SQLSTATE as a missing library. But only then has PostgreSQL called dlopen(), and
 // taken the pending error with it. From PostgreSQL 18, load_file() searches other directories than a function's call.
 Attempt try_library(const std::string &name) {
-    (void)dlsym(RTLD_DEFAULT, "pg_ha has no such symbol");
+    [[maybe_unused]] const void *none = dlsym(RTLD_DEFAULT, "pg_ha has no such symbol");
     const Attempt tried = attempt("load a library", [&name] {
         load_external_function(name.c_str(), PG_MAGIC_FUNCTION_NAME_STRING, true, nullptr);
     });
