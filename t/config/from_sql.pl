@@ -16,26 +16,7 @@ $cluster->sql('london', 'CREATE ROLE operator LOGIN IN ROLE ha_operator');
 sub admin { my ($query, $name) = @_; return $cluster->as_role($name // 'london', 'postgres', $query); }
 sub version { return admin('SELECT version FROM ha_config_current'); }
 
-subtest 'ha_set() records its change' => sub {
-    my $newest = 'SELECT version, changed_by, changes FROM ha_config_history ORDER BY version DESC LIMIT 1';
-    my $value = q{SELECT value FROM ha_settings WHERE name = 'retention_time'};
-    is(admin(q{SELECT ha_set('retention_time', '2h')}), 'retention_time = 2h in the whole cluster', 'a first change');
-    is(version(), 0, 'does not turn the cluster-wide configuration on');
-    is(admin(q{SELECT ha_config_set('work_mem', '8MB')}), 1, 'now it is in use');
-    $cluster->poll('london', 'SELECT count(*) FROM ha_members WHERE streaming AND in_sync_set AND NOT is_self', '2',
-        'both standbys confirm commits');
-    $cluster->as_role('london', 'operator', q{SELECT ha_set('retention_time', '180min')});
-    is(admin($newest), q{2|operator|set pg_ha.retention_time = '3h'}, "an operator's change is recorded");
-    admin(q{SELECT ha_set('retention_time', '3h')});
-    is(version(), 2, 'the same value again is not');
-    is(admin(q{SELECT ha_config_record('retention_time', '2h', '3h')}), 2, 'pg_hactl does not record it twice');
-    is(admin('SELECT ha_config_undo()'), 3, 'an undo is one version');
-    is(admin($value), '2h', 'and reverts the change');
-    like(admin(q{BEGIN READ ONLY; SELECT ha_set('retention_time', '4h'); COMMIT}),
-        qr/\ANOTICE.*history.*HINT: .*'retention_time', '2h'/s, 'a change without a record is reported');
-    is(admin($value) . version(), '4h3', 'and is made all the same');
-    is(admin(q{SELECT ha_config_record('retention_time', '2h', '4h')}), 4, 'pg_hactl can record that one');
-};
+admin(q{SELECT ha_config_set('work_mem', '8MB')});
 
 subtest 'one login rule' => sub {
     my ($line, $other) = ('host postgres app 127.0.0.1/32 reject', 'host all other all reject');

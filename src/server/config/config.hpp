@@ -35,10 +35,6 @@ long keep_worker();
 // Raises an ERROR unless this member would start with its files as they are now. In a client's session.
 void require_startable();
 
-// Adds a change by ha_set() to the history, in the caller's transaction, unless the feature is unused. It waits for no
-// lock, because the change may be what unblocks commits. It may raise.
-void record_protocol_change(const char *name, const char *before, const char *after, bool can_commit);
-
 // The row of ha_health. Returns false while the feature is unused. It may raise.
 bool read_drift(HealthRow *row);
 

@@ -4,7 +4,6 @@
 // validated, and stores it in the caller's transaction. No file changes before the commit.
 #include "admission.hpp"
 #include "blocks.hpp"
-#include "config.hpp"
 #include "member_files.hpp"
 #include "rules.hpp"
 #include "shared/compat.hpp"
@@ -149,27 +148,6 @@ StoredVersion version_numbered(int64 number) {
 
 } // namespace
 
-// The content stays the same, so there is nothing to validate, and an operator gains nothing by the new version.
-void record_protocol_change(const char *name, const char *before, const char *after, bool can_commit) {
-    raise_on_failure([&] {
-        if (loaded_stamp[0] == '\0' && newest_stamp().empty())
-            return;
-        const StoredVersion newest =
-            can_commit && !XactReadOnly && try_lock_store() ? newest_version() : StoredVersion{};
-        if (newest.version.number == 0) {
-            emit(NOTICE, "ha_set() has not added this change to the history",
-                 "That needs the database \"postgres\", a transaction that can commit, and no concurrent change.",
-                 std::string("To revert it, run SELECT ha_set('") + name + "', '" + before + "').");
-            return;
-        }
-        Draft draft{newest, newest.version.content, newest.version.number};
-        draft.undo_protocol[name] = before;
-        draft.protocol[name] = after;
-        guarded([] { note_change(); });
-        store_version(draft);
-    });
-}
-
 [[gnu::hot]] void at_transaction_end(XactEvent event) {
     if (!transaction_has_change)
         return;
@@ -281,8 +259,7 @@ Datum ha_config_record(PG_FUNCTION_ARGS) {
         if (setting_named("pg_ha." + name) == nullptr)
             throw Refusal("the cluster has no setting " + in_quotes(name), "", "The view ha_settings lists them.");
         draft.undo_protocol[name] = text_argument(fcinfo, 1).value_or("");
-        if (draft.undo_protocol != draft.newest.undo_protocol) // otherwise ha_set() has recorded it
-            draft.protocol[name] = text_argument(fcinfo, 2).value_or("");
+        draft.protocol[name] = text_argument(fcinfo, 2).value_or("");
     });
 }
 

@@ -84,12 +84,6 @@ Oid find_materialized_view(Oid extension, const char *column) {
     return found;
 }
 
-bool is_in_home_database() {
-    const char *name = nullptr;
-    guarded([&name] { name = get_database_name(MyDatabaseId); });
-    return name != nullptr && strcmp(name, home_database) == 0;
-}
-
 void scan_store(const VisitRow &visit) {
     if (const Oid store = store_relation(); OidIsValid(store))
         scan_view(store, store_columns, visit);
@@ -178,7 +172,9 @@ std::string extension_schema() {
 }
 
 void require_home_database() {
-    if (!is_in_home_database())
+    const char *name = nullptr;
+    guarded([&name] { name = get_database_name(MyDatabaseId); });
+    if (name == nullptr || strcmp(name, home_database) != 0)
         throw Refusal("the cluster's configuration is in the database \"postgres\"", "",
                       "Connect to that database. It needs the extension pg_ha.",
                       ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
@@ -199,13 +195,6 @@ void lock_store() {
         throw Refusal("the extension pg_ha has no relation \"ha_config_store\"", "",
                       "Add it again with ALTER EXTENSION, or create the extension again.", ERRCODE_UNDEFINED_TABLE);
     guarded([store] { LockRelationOid(store, ExclusiveLock); });
-}
-
-bool try_lock_store() {
-    bool is_locked = false;
-    if (const Oid store = store_relation(); OidIsValid(store) && is_in_home_database())
-        guarded([&] { is_locked = ConditionalLockRelationOid(store, ExclusiveLock); });
-    return is_locked;
 }
 
 int64 store_version(const Draft &draft) {

@@ -48,8 +48,6 @@ std::vector<StoredVersion> stored_versions();
 
 // Keeps other changes out until the end of the transaction.
 void lock_store();
-// The same without waiting. False if it is locked, or if this database is not the one that has the store.
-bool try_lock_store();
 
 // The version after `newest`.
 struct Draft {

@@ -4,7 +4,6 @@
 // (src/core/node_settings.cpp), and the record carries it to everybody.
 //
 // Plain C in C++: nothing here has a destructor, so an ERROR may leave from anywhere.
-#include "config/config.hpp"
 #include "core/settings.hpp"
 #include "orders.hpp"
 #include "shared/compat.hpp"
@@ -106,23 +105,6 @@ bool in_force(const Snapshot *snapshot, const void *wanted) {
     return snapshot->settings[change->setting] == (resets ? setting_not_set : change->value) && snapshot->configuration_in_force;
 }
 
-// Not own_value(), which is what a default amounts to today.  An undo must not make that permanent.
-const char *value_for_history(int setting, const Snapshot *snapshot) {
-    if (snapshot->settings[setting] != setting_not_set)
-        return shown(setting, snapshot->settings[setting]);
-    return GetConfigOptionByName(psprintf("pg_ha.%s", known_settings[setting].name), nullptr, false);
-}
-
-bool commits_go_through(const Snapshot *snapshot) {
-    int confirming = 0;
-    for (int i = 0; i < snapshot->member_count; i++) {
-        const MemberRow &member = snapshot->members[i];
-        if (member.self || (member.in_sync_set && member.streaming && member.has_liveness("alive")))
-            confirming++;
-    }
-    return lease_holds() && confirming >= snapshot->write_quorum && (!snapshot->synchronous || confirming > snapshot->min_sync_standbys);
-}
-
 } // namespace
 
 } // namespace pg_ha
@@ -140,12 +122,8 @@ Datum ha_set(PG_FUNCTION_ARGS) {
     require_primary(before);
     const Reply reply = ask_node_worker(mailbox::Setting{static_cast<ClusterSetting>(setting), change.value});
     refuse_if_told(reply, psprintf("cannot change %s", known_settings[setting].name));
-    const pg_ha::Snapshot *after = wait_until(reply, "the change", in_force, &change);
-    const char *name = known_settings[setting].name;
-    const char *old_value = value_for_history(setting, before), *new_value = value_for_history(setting, after);
-    if (strcmp(old_value, new_value) != 0 && fcinfo->flinfo != nullptr) // ha_config_undo() calls directly, and stores its own version
-        config::record_protocol_change(name, old_value, new_value, commits_go_through(after));
-    PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s = %s in the whole cluster", name, shown(setting, change.value))));
+    wait_until(reply, "the change", in_force, &change);
+    PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s = %s in the whole cluster", known_settings[setting].name, shown(setting, change.value))));
 }
 
 Datum ha_setting_status(PG_FUNCTION_ARGS) {
