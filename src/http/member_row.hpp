@@ -35,6 +35,7 @@ struct MemberRow {
     std::uint32_t archived_timeline; // Outside::archived
     std::uint64_t archived_lsn;
     std::uint64_t checkpoint_redo; // Outside::checkpoint_redo
+    bool is_stalled;               // it streams, is behind, and has not advanced for some seconds
     bool reserves_transactions;    // Outside::reserves_transactions
     std::int64_t lag_bytes;        // -1 unknown
     std::int64_t lag_ms;           // replay delay; -1 unknown

@@ -39,7 +39,22 @@ refuses('london', 'paris', 'so is one on the primary');
 restarts('paris', 'paris can restart');
 restarts('rome', 'then rome can, without a wait');
 
+my $receiver = $cluster->process('rome', 'walreceiver');
+kill 'STOP', $receiver;
+$cluster->sql('london', 'CREATE TABLE news ()');
+$cluster->poll('london', q{SELECT 'stalled' = ANY (reason_codes) FROM ha_members WHERE name = 'rome'}, 't',
+    "rome's stream stalls");
+refuses('paris', 'rome', 'the only standby that confirms commits is not restarted');
+kill 'CONT', $receiver;
+
 $cluster->stop('rome');
 $cluster->poll('london', q{SELECT liveness <> 'alive' FROM ha_members WHERE name = 'rome'}, 't', 'rome is down');
 refuses('paris', 'rome', 'the last standby is not restarted');
+
+$receiver = $cluster->process('paris', 'walreceiver');
+kill 'STOP', $receiver;
+$cluster->try_sql('london', 'INSERT INTO news DEFAULT VALUES', 1);
+$cluster->poll('london', 'SELECT writable FROM ha_cluster', 'f', 'commits hang');
+is($cluster->sql('london', q{SELECT ha_config_peer('turn', 'paris')}), '', 'then its restart may be the repair');
+kill 'CONT', $receiver;
 done_testing();

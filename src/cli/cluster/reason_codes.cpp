@@ -16,6 +16,7 @@ constexpr std::pair<Reason, const char *> reason_codes[] = {
     {Reason::link_refused, "link_refused"},
     {Reason::delayed, "delayed"},
     {Reason::awaits_delay, "awaits_delay"},
+    {Reason::stalled, "stalled"},
     {Reason::slots_at_risk, "slots_at_risk"},
     {Reason::slots_lost, "slots_lost"},
 };

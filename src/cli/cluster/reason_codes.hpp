@@ -15,6 +15,7 @@ enum class Reason {
     link_refused,
     delayed,
     awaits_delay,
+    stalled,
     slots_at_risk,
     slots_lost
 };

@@ -337,6 +337,8 @@ Health judge(const View &view) {
             degraded("replication slots were lost", false);
         if (has_reason(members, row, Reason::slots_at_risk))
             degraded("a failover may lose replication slots", false);
+        if (has_reason(members, row, Reason::stalled))
+            degraded(name + " receives no WAL");
         if (liveness != "alive")
             degraded(name + " is " + (liveness.empty() ? "not known to be alive" : liveness));
         else if (has_reason(members, row, Reason::awaits_delay))

@@ -27,7 +27,7 @@ bool is_running_member(const MemberRow &member) {
 }
 
 bool holds_commits(const MemberRow &member) {
-    return !member.is_witness() && !member.fenced && (member.is_primary || member.streaming);
+    return !member.is_witness() && !member.fenced && (member.is_primary || (member.streaming && !member.is_stalled));
 }
 
 } // namespace
@@ -48,7 +48,7 @@ std::string take_restart_turn(const std::string &name) {
         const bool runs = is_running_member(member);
         other_votes += runs && member.voter ? 1 : 0;
         other_copies += runs && holds_commits(member) && (member.voter || member.in_sync_set) ? 1 : 0;
-        if (member.voter && !(runs && (member.is_witness() || member.is_primary || member.streaming)))
+        if (member.voter && !(runs && (member.is_witness() || holds_commits(member))))
             away.emplace_back(member.name);
     }
     if (own < 0)
@@ -57,7 +57,7 @@ std::string take_restart_turn(const std::string &name) {
     const int needed_standbys = snapshot->synchronous ? snapshot->min_sync_standbys : 0;
     const bool ends_majority = other_votes == snapshot->voters / 2;
     const bool ends_commits = holds_commits(asking) && other_copies == needed_standbys;
-    if (asking.voter && !away.empty() && (ends_majority || ends_commits))
+    if (snapshot->writable && asking.voter && !away.empty() && (ends_majority || ends_commits))
         return os::join(away, ", ");
     config_state->restart_turns.at(own) = {asking.id, asking.incarnation, boot_now_ns() + turn_length_ns};
     return "";

@@ -105,6 +105,9 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     put(row->reason_codes, from.reason_codes);
     put(row->zone, from.report.zone);
     fill_verdict(from, row);
+    row->is_stalled = from.stalled_for >= std::chrono::seconds(5); // a busy disk or network may pause a stream for less
+    if (row->is_stalled)
+        put(row->reason_codes, row->reason_codes + std::string(row->reason_codes[0] != '\0' ? "," : "") + "stalled");
     const Outside outside = outside_of(from);
     row->archived_timeline = raw(outside.archived.timeline);
     row->archived_lsn = raw(outside.archived.lsn);

@@ -19,9 +19,6 @@ namespace pg_ha {
 
 namespace {
 
-// A busy disk or network may pause a stream for a few seconds.
-constexpr Duration stream_stalls_after = std::chrono::seconds(5);
-
 using Phrases = std::vector<std::string>;
 
 bool has_code(const MemberRow &row, const char *code) {
@@ -51,7 +48,7 @@ Phrases problems_of(const MemberStatus &member, const MemberRow &row, const Outs
         return problems;
     if (!row.is_primary && !row.streaming && !has_code(row, "awaits_delay"))
         problems.push_back(std::string("does not stream: ") + row.reason);
-    if (member.stalled_for >= stream_stalls_after)
+    if (row.is_stalled)
         problems.push_back("has received no WAL for " + std::to_string(member.stalled_for / std::chrono::seconds(1)) +
                            " s");
     if (row.is_primary && !said.troubles.of_writes.empty())
@@ -130,6 +127,11 @@ void fill_health(const Status &status, Snapshot *out) {
     if (!out->failover_possible)
         of_cluster.push_back("a failover is not possible: " + status.failover_reason);
 
+    const auto confirming = std::count_if(out->members, out->members + out->member_count, [](const MemberRow &row) {
+        return !row.is_primary && row.streaming && !row.is_stalled && row.has_liveness("alive");
+    });
+    const bool has_standbys = !out->synchronous || confirming >= out->min_sync_standbys;
+
     Phrases all;
     for (int i = 0; i < out->member_count; i++) {
         const MemberStatus &member = status.members[static_cast<std::size_t>(i)];
@@ -144,7 +146,7 @@ void fill_health(const Status &status, Snapshot *out) {
             problems.push_back("warning: " + said.troubles.warnings);
         put_joined(row.problem, problems, "; ");
         if (has_primary && &row == primary)
-            out->writable = row.can_serve && said.troubles.of_writes.empty();
+            out->writable = row.can_serve && has_standbys && said.troubles.of_writes.empty();
     }
     all.insert(all.end(), of_cluster.begin(), of_cluster.end());
     put_joined(out->problems, all, "\n");
