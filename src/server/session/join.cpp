@@ -271,7 +271,8 @@ Datum ha_invite(PG_FUNCTION_ARGS) {
                         errhint("Members log in to that database. Run CREATE EXTENSION pg_ha and this call there.")));
     char *networks = OidOutputFunctionCall(F_ARRAY_OUT, PG_GETARG_DATUM(0));
     networks = pnstrdup(networks + 1, strlen(networks) - 2); // without the braces
-    const bool adds_needs = is_first && guc_replication_conninfo[0] == '\0' && !is_followed_by_standbys();
+    const bool has_no_login = guc_replication_conninfo[0] == '\0';
+    const bool adds_needs = is_first && has_no_login && !is_followed_by_standbys();
     const char *command = is_first ? "invite --first" : "invite";
     char *output = run_prepare("prepare an invitation", adds_needs ? "invite --first --add-needs" : command,
                                {"--networks", networks});
@@ -288,9 +289,12 @@ Datum ha_invite(PG_FUNCTION_ARGS) {
         ereport(WARNING, (errmsg_internal("%s", output)));
     }
     const char *own_login = psprintf(",role=%s,password=", members_role);
-    if (const char *login = strstr(invitation, own_login); is_first && login != nullptr)
+    const char *login = strstr(invitation, own_login);
+    // pg_hactl create may have kept the configuration local. A first call that was rolled back has left no role.
+    const bool is_setup = has_no_login || (login != nullptr && !OidIsValid(get_role_oid(members_role, true)));
+    if (is_first && login != nullptr)
         create_members_role(login + strlen(own_login), extension_schema(fcinfo));
-    if (is_first)
+    if (is_first && is_setup)
         share_first_configuration(extension_schema(fcinfo));
     PG_RETURN_TEXT_P(cstring_to_text(invitation));
 }
