@@ -127,9 +127,10 @@ void note_diverged_wal(const LocalServer &server, Report &report) {
 
 void check_unit(const LocalServer &server, bool running, Report &report) {
     report.look("unit", "systemd starts this server at boot, and again after a crash");
+    const std::string state = unit_property(server.unit(), "ActiveState"); // it throws if this user cannot reach systemd
     if (const std::string commands = commands_for_boot(server); !commands.empty())
         report.find("unit", "", "it does not start at boot", "Run: " + commands + ".");
-    if (const std::string state = unit_property(server.unit(), "ActiveState"); running && (state == "inactive" || state == "failed"))
+    if (running && (state == "inactive" || state == "failed"))
         report.find("unit", "", "it was not started by " + server.unit() + ", so systemd would not notice a crash",
                     "Stop it in the way that it was started, and start that unit.");
     if (!comes_back(server))
