@@ -48,6 +48,8 @@ constexpr unsigned first_survey_timeout_s = 15;
 
 constexpr auto schema_check_timeout = std::chrono::seconds(30);
 
+constexpr auto new_config_timeout = std::chrono::seconds(30);
+
 constexpr auto usual_restart_time = std::chrono::seconds(5);
 
 bool has_primary(const Survey &survey) {
@@ -413,17 +415,23 @@ void RollingRestart::take(const Survey &before, const Step &step) {
 }
 
 int RollingRestart::run() {
+    first_survey();
+    if (!options_.dry_run)
+        lock_.hold(std::chrono::seconds(options_.patience));
+    // A setting that was stored a moment ago is not pending yet.
+    std::string behind;
+    (void)poll_until(new_config_timeout, [&] { return (behind = member_without_newest_config(cluster_)).empty(); });
     Survey survey = first_survey();
-    if (!options_.dry_run && lock_.hold(std::chrono::seconds(options_.patience)))
-        survey = first_survey();
     for (const RollingServer &server : survey.servers)
         if (options_.all)
             forced_.insert(server.name);
     refuse_unequal_limits(survey.servers);
     print_plan(survey);
     if (!next_step(survey.servers, forced_) && standby_behind_limits(survey.servers).empty()) {
+        if (!behind.empty())
+            throw Failure(behind + " has not loaded the cluster's newest configuration", repeat_hint);
         require_configured_limits(survey.servers);
-        std::cout << "no server had to be restarted" << std::endl;
+        std::cout << "no server needs a restart" << std::endl;
         return exit_done;
     }
     if (step_of_primary(survey.servers, forced_)) {

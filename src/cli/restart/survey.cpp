@@ -84,6 +84,16 @@ Survey take_survey(Cluster &cluster) {
     return survey;
 }
 
+// The view needs the database postgres. A member with a defect may replay nothing until it is restarted.
+std::string member_without_newest_config(Cluster &cluster) {
+    Connection primary = cluster.primary();
+    const std::optional<Answer> behind = primary.session.try_ask(
+        "SELECT member FROM " + primary.schema + "ha_config_members JOIN " + primary.schema +
+        "ha_fitness ON name = member WHERE reachable AND NOT delayed AND NOT up_to_date AND problem IS NULL"
+        " AND reasons = '{}'");
+    return behind ? behind->text(0, "member") : "";
+}
+
 // Each standby is asked itself, because a heartbeat may predate its restart.
 std::string unchecked_standby(Cluster &cluster, const Survey &survey) {
     const auto row_on = [&](const RollingServer &asked, const std::string &name) {

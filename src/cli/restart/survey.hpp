@@ -34,6 +34,9 @@ struct Survey {
 // Throws Failure if a data member cannot be queried.
 Survey take_survey(Cluster &cluster);
 
+// A member that is about to load a change of the cluster-wide configuration. Empty if there is none.
+std::string member_without_newest_config(Cluster &cluster);
+
 // A possible successor whose schema check has no result yet, or none that the primary knows. Empty if there is none.
 // Throws Failure.
 std::string unchecked_standby(Cluster &cluster, const Survey &survey);
