@@ -119,3 +119,64 @@ REVOKE ALL ON FUNCTION ha_cluster_event_log() FROM PUBLIC;
 REVOKE ALL ON ha_cluster_events FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_cluster_event_log() TO pg_monitor;
 GRANT SELECT ON ha_cluster_events TO pg_monitor;
+
+-- Only src/server/jobs/store.cpp reads and writes these rows.
+CREATE MATERIALIZED VIEW ha_job_store USING heap AS
+SELECT NULL::bigint AS id, NULL::text AS command, NULL::text AS state, NULL::text AS requested_by,
+       NULL::timestamptz AS requested_at, NULL::timestamptz AS updated_at, NULL::text AS member,
+       NULL::integer AS starts, NULL::text AS output
+WHERE false WITH NO DATA;
+COMMENT ON MATERIALIZED VIEW ha_job_store IS 'Internal: read the view ha_jobs instead';
+
+CREATE FUNCTION ha_job_status(
+    OUT id bigint, OUT command text, OUT state text, OUT message text, OUT member text, OUT requested_by text,
+    OUT requested_at timestamptz, OUT updated_at timestamptz, OUT output text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 100;
+COMMENT ON FUNCTION ha_job_status() IS 'Internal: read the view ha_jobs instead';
+CREATE VIEW ha_jobs AS SELECT * FROM ha_job_status();
+COMMENT ON VIEW ha_jobs IS 'The last 100 rolling restarts and backups that were requested in SQL, oldest first';
+COMMENT ON COLUMN ha_jobs.state IS 'running, done, failed or cancelled';
+COMMENT ON COLUMN ha_jobs.message IS 'The present step, the result, or the error with its hint';
+COMMENT ON COLUMN ha_jobs.member IS 'The primary that has run the job last; null: none has started it yet';
+COMMENT ON COLUMN ha_jobs.output IS 'The last 4 kB that pg_hactl has printed';
+
+CREATE FUNCTION ha_rolling_restart(
+    dry_run boolean DEFAULT false, end_lock_holders boolean DEFAULT false, accept_slot_loss boolean DEFAULT false,
+    accept_unlogged_loss boolean DEFAULT false) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_rolling_restart(boolean, boolean, boolean, boolean) IS
+    'On the primary: starts a job that restarts the members with pending settings, one at a time';
+
+CREATE FUNCTION ha_backup_setup(
+    repository text DEFAULT NULL, secrets text DEFAULT NULL, stanza text DEFAULT NULL, s3_endpoint text DEFAULT NULL,
+    s3_region text DEFAULT NULL, options text[] DEFAULT NULL, keep_full integer DEFAULT NULL,
+    second boolean DEFAULT false, off boolean DEFAULT false, no_encryption boolean DEFAULT false,
+    replace boolean DEFAULT false, take_over boolean DEFAULT false, yes boolean DEFAULT false,
+    dry_run boolean DEFAULT false, end_lock_holders boolean DEFAULT false, accept_slot_loss boolean DEFAULT false,
+    accept_unlogged_loss boolean DEFAULT false) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_backup_setup(
+    text, text, text, text, text, text[], integer, boolean, boolean, boolean, boolean, boolean, boolean, boolean,
+    boolean, boolean, boolean) IS
+    'On the primary: sets up WAL archiving and backups on all members, and starts a job if they need a restart';
+
+CREATE FUNCTION ha_backup_now(type text DEFAULT 'full', second boolean DEFAULT false) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_backup_now(text, boolean) IS 'On the primary: starts a job that takes a backup';
+
+CREATE FUNCTION ha_cancel_job(id bigint) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_cancel_job(bigint) IS 'On the primary: stops a running job of ha_jobs';
+
+CREATE FUNCTION ha_doctor(OUT "check" text, OUT member text, OUT problem text, OUT hint text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 5;
+COMMENT ON FUNCTION ha_doctor() IS 'The problems that pg_hactl doctor finds on this host and in the cluster';
+
+REVOKE ALL ON FUNCTION ha_job_status(), ha_backup_setup(
+    text, text, text, text, text, text[], integer, boolean, boolean, boolean, boolean, boolean, boolean, boolean,
+    boolean, boolean, boolean) FROM PUBLIC;
+REVOKE ALL ON ha_job_store, ha_jobs FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_job_status() TO pg_monitor;
+GRANT SELECT ON ha_jobs TO pg_monitor;
+GRANT EXECUTE ON FUNCTION ha_rolling_restart(boolean, boolean, boolean, boolean), ha_backup_now(text, boolean),
+    ha_cancel_job(bigint), ha_doctor() TO PUBLIC;

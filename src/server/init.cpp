@@ -10,6 +10,7 @@
 #include "config/config.hpp"
 #include "events/tls_files.hpp"
 #include "hooks.hpp"
+#include "jobs/runner.hpp"
 #include "readiness/readiness.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
@@ -162,7 +163,7 @@ void _PG_init(void) {
     restore_command_install();
     failover_slots_install();
     config::prepare_fallback();
-    backup::install();
+    config::share_worker({backup::scheduler(), jobs::runner()});
     readiness::install();
     own_certificate_install();
     note_tls_files_of_start();

@@ -13,10 +13,10 @@ my %for_applications = map { $_ => 1 } qw(ha_is_primary ha_primary ha_transactio
     ha_wait_for ha_status ha_cluster_status ha_link_status ha_event_log ha_slot_status ha_health_status
     ha_setting_status ha_fitness_status ha_resource_status ha_routed_session_status ha_pool_status
     ha_pooled_backend_status ha_config_status ha_config_member_status ha_config_check ha_backup_status ha_backup_runs
-    ha_second_backup_status ha_second_backup_runs ha_restart_status ha_cluster_event_log);
+    ha_second_backup_status ha_second_backup_runs ha_restart_status ha_cluster_event_log ha_job_status);
 my %for_operators = map { $_ => 1 } qw(ha_switchover ha_request_switchover ha_switchover_check ha_failover
     ha_failover_check ha_pause ha_resume ha_remove_member ha_fence ha_unfence ha_set ha_set_voter ha_drill_table
-    ha_rejoin ha_restart ha_forget_slot);
+    ha_rejoin ha_restart ha_forget_slot ha_rolling_restart ha_backup_now ha_cancel_job ha_doctor);
 
 my $cluster = PgHaCluster->new;
 $cluster->start_first;
@@ -80,7 +80,8 @@ run('postgres', 'postgres', 'ALTER FUNCTION renamed() RENAME TO ha_resume');
 # -- tables and views
 like(run('app', 'postgres', $_), qr/\AERROR: +(42501|55000|42809)/, "refused: $_")
     for 'TABLE ha_config_history', 'TABLE ha_config_current',
-    map { ("TABLE $_", "COPY $_ TO STDOUT", "DELETE FROM $_", "TRUNCATE $_") } qw(ha_config_store ha_backup_store);
+    map { ("TABLE $_", "COPY $_ TO STDOUT", "DELETE FROM $_", "TRUNCATE $_") }
+    qw(ha_config_store ha_backup_store ha_job_store);
 unlike(run('app', 'postgres', 'TABLE ha_config'), qr/hidden|ERROR/, 'ha_config hides what only superusers may see');
 
 # From PostgreSQL 17, GRANT ALL includes this right of the owner.

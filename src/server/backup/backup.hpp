@@ -4,10 +4,12 @@
 // run, and shows the results. pg_hactl does the work.
 #pragma once
 
+#include "config/config.hpp"
+
 namespace pg_ha::backup {
 
 void define_settings();
-void install();
+config::Guest scheduler();
 
 // For hooks.cpp.
 void request_state();

@@ -28,12 +28,12 @@ void Copier::step(bool may_run, bool archiving_fails, double stall_timeout_s) {
         const uint64 end = lsn / wal_segment_size;
         if (may_run && end != 0 && static_cast<double>(end) != copied_ && boot_now_ns() >= next_start_ns_) {
             copying_ = static_cast<double>(end);
-            Arguments arguments = {"copy", "-D", DataDir};
+            config::Arguments arguments = {"backup", "copy", "-D", DataDir};
             if (archiving_fails)
                 arguments.emplace_back("--unarchived");
             program_.emplace(arguments);
         }
-    } else if (const std::optional<Ending> ending = program_->result()) {
+    } else if (const std::optional<config::Ending> ending = program_->result()) {
         if (!program_->was_stopped())
             note_end(ending->failure.empty());
         program_.reset();

@@ -4,7 +4,7 @@
 // backup to the second repository waits for that WAL. It must never report a position that no run has completed.
 #pragma once
 
-#include "program.hpp"
+#include "config/program.hpp"
 
 #include <cmath>
 
@@ -27,7 +27,7 @@ public:
 private:
     void note_end(bool has_succeeded);
 
-    std::optional<Program> program_;
+    std::optional<config::Program> program_;
     double copying_ = NAN, copied_ = NAN;
     int failures_ = 0;
     std::uint64_t next_start_ns_ = 0;

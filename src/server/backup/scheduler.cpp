@@ -11,9 +11,9 @@
 #include "backup.hpp"
 
 #include "config/config.hpp"
+#include "config/program.hpp"
 #include "config/server.hpp"
 #include "copier.hpp"
-#include "program.hpp"
 #include "publisher.hpp"
 #include "repository/repository.hpp"
 #include "settings.hpp"
@@ -39,6 +39,8 @@ namespace pg_ha::backup {
 
 namespace {
 
+using config::Arguments, config::Ending, config::Program;
+
 // A standby that replays later than this would not see that a test has been run.
 constexpr int64 tester_lag_max_ms = 60000;
 constexpr double fetch_retry_s = 5;
@@ -53,6 +55,23 @@ double utc_offset_at(double now) {
     const auto time = static_cast<pg_time_t>(now);
     const pg_tm *local = pg_localtime(&time, session_timezone);
     return local != nullptr ? static_cast<double>(local->tm_gmtoff) : 0;
+}
+
+Arguments arguments_for(Which which, Arguments words) {
+    words.insert(words.begin(), "backup");
+    if (which == Which::second)
+        words.emplace_back("--second");
+    return words;
+}
+
+Arguments arguments_to_run(Which which, Kind kind) {
+    if (kind == Kind::verify || kind == Kind::check)
+        return arguments_for(which, {name_of(kind), "-D", DataDir, "--scheduled"});
+    return arguments_for(which, {"now", "-D", DataDir, "--scheduled", "--type", name_of(kind)});
+}
+
+Arguments arguments_to_record(Which which, const Run &failure) {
+    return arguments_for(which, {"record", "-D", DataDir, "--reason", failure.detail, "--type", name_of(failure.kind)});
 }
 
 bool can_test(const MemberRow &member) {
@@ -353,7 +372,7 @@ void step() {
 
 } // namespace
 
-void install() { config::share_worker({is_wanted, step}); }
+config::Guest scheduler() { return {is_wanted, step}; }
 
 void request_state() { RequestAddinShmemSpace(MAXALIGN(sizeof(BackupState))); }
 

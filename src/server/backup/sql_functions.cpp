@@ -3,6 +3,7 @@
 // ha_backups and ha_backup_history, their counterparts for the second repository, and the function
 // by which pg_hactl records a run.
 #include "config/sql_values.hpp"
+#include "config/store.hpp"
 #include "shared/backup_state.hpp"
 #include "shared/compat.hpp"
 #include "shared/refusal.hpp"
@@ -35,13 +36,7 @@ constexpr int text_bytes_max = 1000;
 constexpr double seconds_max = 1e11;
 constexpr double postgres_epoch_s = static_cast<double>(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * SECS_PER_DAY;
 
-void require_database_postgres() {
-    const char *name = nullptr;
-    guarded([&name] { name = get_database_name(MyDatabaseId); });
-    if (name == nullptr || strcmp(name, config::home_database) != 0)
-        throw config::Refusal("the results of backups are in the database \"postgres\"", "",
-                              "Connect to that database.", ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
-}
+void require_database_postgres() { config::require_home_database("the history of backups"); }
 
 // One line of limited length. A null is empty.
 std::string line_argument(FunctionCallInfo fcinfo, int number) {

@@ -6,9 +6,6 @@
 
 extern "C" {
 #include "access/heapam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
-#include "access/xact.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 }
@@ -39,7 +36,6 @@ Oid runs_relation() { return config::extension_view_with("restorable_from"); }
 void insert_run(Oid store, const Run &run) {
     guarded([&] {
         Datum values[run_columns];
-        bool nulls[run_columns] = {};
         values[number_column] = Int64GetDatum(run.number);
         values[repository_column] = CStringGetTextDatum(run.repository.c_str());
         values[kind_column] = CStringGetTextDatum(name_of(run.kind));
@@ -51,11 +47,7 @@ void insert_run(Oid store, const Run &run) {
         values[restore_seconds_column] = Float8GetDatum(run.restore_seconds);
         values[restorable_from_column] = Float8GetDatum(run.restorable_from);
         values[detail_column] = CStringGetTextDatum(run.detail.c_str());
-        Relation relation = table_open(store, RowExclusiveLock);
-        heap_insert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls), GetCurrentCommandId(true),
-                    HEAP_INSERT_NO_LOGICAL, nullptr);
-        table_close(relation, NoLock);
-        CommandCounterIncrement();
+        config::insert_row(store, values);
     });
 }
 

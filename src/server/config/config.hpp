@@ -6,6 +6,8 @@
 #include "shared/shmem.hpp"
 #include "shared/hook_arguments.hpp"
 
+#include <array>
+
 namespace pg_ha::config {
 
 // From _PG_init, in this order. If install_in_trial() returns true, this is a trial start and needs no more of pg_ha.
@@ -27,7 +29,7 @@ struct Guest {
     bool (*is_wanted)();
     void (*step)();
 };
-void share_worker(const Guest &guest); // from _PG_init, once
+void share_worker(const std::array<Guest, 2> &all); // from _PG_init, once
 
 // In the manager worker: starts the config worker when it is needed. Returns the time until the next call, in ms.
 long keep_worker();

@@ -64,7 +64,8 @@ void require_writable_primary() {
 void announce_restart(const Content &before, const Content &content) {
     const Fields names = settings_needing_restart(before, content);
     if (!names.empty())
-        emit(NOTICE, "a restart is needed for " + os::join(names, ", "), "", "Run \"pg_hactl restart --rolling\".");
+        emit(NOTICE, "a restart is needed for " + os::join(names, ", "), "",
+             "Run SELECT ha_rolling_restart(), or \"pg_hactl restart --rolling\".");
 }
 
 // No rollback takes this back.

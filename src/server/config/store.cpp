@@ -162,6 +162,21 @@ void scan_view(Oid view, int columns, const VisitRow &visit) {
     });
 }
 
+void insert_row(Oid view, Datum *values) {
+    Relation relation = table_open(view, RowExclusiveLock);
+    // A REFRESH of the empty store has made it readable. The lock waits for the sessions that have seen it so.
+    if (RelationIsPopulated(relation)) {
+        LockRelationOid(view, AccessExclusiveLock);
+        SetMatViewPopulatedState(relation, false);
+    }
+    // Logical decoding must not show the row: a rule can contain a password.
+    bool nulls[MaxHeapAttributeNumber] = {};
+    heap_insert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls), GetCurrentCommandId(true),
+                HEAP_INSERT_NO_LOGICAL, nullptr);
+    table_close(relation, NoLock);
+    CommandCounterIncrement();
+}
+
 std::string extension_schema() {
     const char *name = nullptr;
     guarded([&name] {
@@ -171,11 +186,11 @@ std::string extension_schema() {
     return name;
 }
 
-void require_home_database() {
+void require_home_database(const char *subject) {
     const char *name = nullptr;
     guarded([&name] { name = get_database_name(MyDatabaseId); });
     if (name == nullptr || strcmp(name, home_database) != 0)
-        throw Refusal("the cluster's configuration is in the database \"postgres\"", "",
+        throw Refusal(std::string(subject) + " is in the database \"postgres\"", "",
                       "Connect to that database. It needs the extension pg_ha.",
                       ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
 }
@@ -217,7 +232,6 @@ int64 store_version(const Draft &draft) {
         if (!pg_strong_random(random, sizeof(random)))
             elog(ERROR, "could not generate a random number");
         Datum values[store_columns];
-        bool nulls[store_columns] = {};
         values[number_column] = Int64GetDatum(number);
         values[id_column] = CStringGetTextDatum(psprintf("%08x%08x", random[0], random[1]));
         values[undo_to_column] = Int64GetDatum(draft.undo_to);
@@ -227,17 +241,7 @@ int64 store_version(const Draft &draft) {
         values[settings_column] = CStringGetTextDatum(settings.c_str());
         values[hba_column] = CStringGetTextDatum(content.hba.c_str());
         values[ident_column] = CStringGetTextDatum(content.ident.c_str());
-        Relation relation = table_open(store, RowExclusiveLock);
-        // A REFRESH of the empty store has made it readable. The lock waits for the sessions that have seen it so.
-        if (RelationIsPopulated(relation)) {
-            LockRelationOid(store, AccessExclusiveLock);
-            SetMatViewPopulatedState(relation, false);
-        }
-        // Logical decoding must not show the row: a rule can contain a password.
-        heap_insert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls), GetCurrentCommandId(true),
-                    HEAP_INSERT_NO_LOGICAL, nullptr);
-        table_close(relation, NoLock);
-        CommandCounterIncrement();
+        insert_row(store, values);
     });
     return number;
 }

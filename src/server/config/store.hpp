@@ -34,10 +34,13 @@ Oid store_relation();
 using VisitRow = std::function<void(RelationData *view, HeapTupleData *row, const Datum *values)>;
 void scan_view(Oid view, int columns, const VisitRow &visit);
 
+// Adds a row without nulls. It may raise.
+void insert_row(Oid view, Datum *values);
+
 // The extension's schema, quoted for SQL.
 std::string extension_schema();
 // Throws a Refusal in any database but postgres.
-void require_home_database();
+void require_home_database(const char *subject = "the cluster's configuration");
 
 // Cheap enough to be polled.
 std::string newest_stamp();

@@ -193,8 +193,7 @@ private:
                                 .variables = {trial_variable + ("=" + mode)},
                                 .has_own_session = true,
                                 .death_signal = SIGKILL,
-                                .output = output.get(),
-                                .errors = errors.get()});
+                                .streams = {output.get(), errors.get()}});
         if (child_ < 0)
             fail("start program", my_exec_path);
     }

@@ -42,10 +42,12 @@ constexpr uint64 start_timeout_ns = 10 * second_ns;
 constexpr uint64 stay_after_change_ns = 60 * second_ns;
 constexpr std::size_t cause_bytes_max = 200;
 
-Guest worker_guest = {};
+std::array<Guest, 2> guests = {};
 
 bool worker_is_wanted() {
-    return loaded_stamp[0] != '\0' || worker_guest.is_wanted() || config_status().failed || extension_awaits_check() ||
+    return loaded_stamp[0] != '\0' ||
+           std::ranges::any_of(guests, [](const Guest &guest) { return guest.is_wanted(); }) ||
+           config_status().failed || extension_awaits_check() ||
            boot_now_ns() < pg_atomic_read_u64(&config_state->worker_wanted_until_ns) ||
            newest_reported_version(*cluster_snapshot()) > 0;
 }
@@ -211,7 +213,8 @@ void run_worker() {
             try_in_transaction(keeper, &Keeper::keep_rules);
         keeper.publish();
         update_old_extension();
-        worker_guest.step();
+        for (const Guest &guest : guests)
+            guest.step();
         if (keeper.is_unused() && !worker_is_wanted())
             return;
         guarded([] {
@@ -225,7 +228,7 @@ void note_worker_exit(int, Datum) { config_state->worker_latch = nullptr; }
 
 } // namespace
 
-void share_worker(const Guest &guest) { worker_guest = guest; }
+void share_worker(const std::array<Guest, 2> &all) { guests = all; }
 
 void wake_worker() {
     pg_atomic_write_u64(&config_state->worker_wanted_until_ns, boot_now_ns() + stay_after_change_ns);

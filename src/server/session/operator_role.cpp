@@ -55,6 +55,11 @@ constexpr const char *operator_functions[] = {
     "ha_restart(boolean)",
 };
 
+// These are granted to PUBLIC, because the scripts of earlier releases would fail to grant them to ha_operator.
+constexpr std::string_view checked_operator_functions[] = {
+    "ha_request_switchover", "ha_forget_slot", "ha_rolling_restart", "ha_backup_now", "ha_cancel_job", "ha_doctor",
+};
+
 // They change nothing, or check for the attribute REPLICATION. So does each function whose name ends with "_status".
 constexpr std::string_view open_functions[] = {
     "ha_is_primary",         "ha_primary",           "ha_transaction_token", "ha_transaction_outcome",
@@ -82,7 +87,7 @@ std::string_view symbol_of(Oid function) {
 
 bool is_for_operators(std::string_view symbol) {
     const auto declares = [symbol](std::string_view listed) { return listed.substr(0, listed.find('(')) == symbol; };
-    return symbol == "ha_request_switchover" || symbol == "ha_forget_slot" ||
+    return std::ranges::contains(checked_operator_functions, symbol) ||
            std::ranges::any_of(operator_functions, declares);
 }
 

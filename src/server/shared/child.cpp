@@ -77,10 +77,10 @@ void become_program(const Launch &launch, char *const *arguments, char *const *e
         return;
     if (launch.directory != nullptr && chdir(launch.directory) != 0)
         return;
-    dup2(launch.output, STDOUT_FILENO);
-    dup2(launch.errors, STDERR_FILENO);
+    dup2(launch.streams.output, STDOUT_FILENO);
+    dup2(launch.streams.errors, STDERR_FILENO);
     if (!launch.inherits) {
-        dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
+        dup2(launch.streams.input >= 0 ? launch.streams.input : open("/dev/null", O_RDONLY), STDIN_FILENO);
         closefrom(STDERR_FILENO + 1);
     }
     reset_signals(launch.inherits);

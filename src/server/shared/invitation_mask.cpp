@@ -95,10 +95,29 @@ bool may_have_invitation(const char *text) {
     return text != nullptr && strstr(text, invitation_start.data()) != nullptr;
 }
 
+bool sets_up_backups(const char *text) {
+    return text != nullptr &&
+           (strstr(text, "ha_backup_setup") != nullptr || strstr(text, "HA_BACKUP_SETUP") != nullptr);
+}
+
+// The name of each credential of a repository ends with one of these words (src/cli/backup/setup_options.cpp).
+void mask_credentials(char *text) {
+    for (const char *word : {"key", "secret", "pass"})
+        for (char *at = text; (at = strcasestr(at, word)) != nullptr;) {
+            at += strlen(word);
+            at += strspn(at, " \t");
+            if (*at == '=')
+                mask_chosen_password({text, at}, at + 1);
+        }
+}
+
 // The length stays, because positions in the text are in use.
-void mask_invitations(const char *text) {
+void mask_secrets(const char *text) {
     // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): each of these texts is in writable memory
-    for (InvitationReader reader = {const_cast<char *>(text)}; may_have_invitation(reader.at);) {
+    char *const writable = const_cast<char *>(text);
+    if (text != nullptr && (sets_up_backups(text) || sets_up_backups(debug_query_string))) // also a logged parameter
+        mask_credentials(writable);
+    for (InvitationReader reader = {writable}; may_have_invitation(reader.at);) {
         reader.at = strstr(reader.at, invitation_start.data());
         const std::string_view before(text, reader.at - text);
         bool has_secret = false;
@@ -122,25 +141,26 @@ void mask_invitations(const char *text) {
     if (const TimestampTz received = GetCurrentStatementStartTimestamp(); std::exchange(searched, received) == received)
         return;
     // Any other statement may be parsed again from its text.
-    if (!may_have_invitation(debug_query_string) || strcasestr(debug_query_string, "ha_join") == nullptr)
+    const bool joins = may_have_invitation(debug_query_string) && strcasestr(debug_query_string, "ha_join") != nullptr;
+    if (!joins && !sets_up_backups(debug_query_string))
         return;
-    mask_invitations(debug_query_string);
+    mask_secrets(debug_query_string);
     mask_invitation_in_activity();
 }
 
 void mask_invitation_in_activity() {
     if (MyBEEntry != nullptr)
-        mask_invitations(MyBEEntry->st_activity_raw);
+        mask_secrets(MyBEEntry->st_activity_raw);
 }
 
 bool log_without_invitation(ErrorData *message, emit_log_hook_type hook) {
     for (const char *text : {message->message, message->detail, message->detail_log, message->hint, message->context,
                              message->internalquery})
-        mask_invitations(text);
-    if (message->hide_stmt || !may_have_invitation(debug_query_string))
+        mask_secrets(text);
+    if (message->hide_stmt || !(may_have_invitation(debug_query_string) || sets_up_backups(debug_query_string)))
         return false;
     char *masked = strdup(debug_query_string); // the statement may go on, and be parsed again from its text
-    mask_invitations(masked);
+    mask_secrets(masked);
     const bool differs = masked == nullptr || strcmp(masked, debug_query_string) != 0;
     if (differs) {
         const char *statement = std::exchange(debug_query_string, masked);

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Overwrites the secrets of an invitation in the text of a statement, so that the log, pg_stat_activity and
-// pg_stat_statements do not show them. The parsed statement has its own copy of each constant.
+// Overwrites the secrets of an invitation, and the credentials for ha_backup_setup(), in the text of a statement, so
+// that the log, pg_stat_activity and pg_stat_statements do not show them. The parsed statement has its own copy of each
+// constant.
 //
 // Must never change any other character: a role could hide its SQL from an audit.
 #pragma once

@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// One run of "pg_hactl backup", as a child of the config worker. The worker never waits for it.
+// One run of pg_hactl, as a child of the config worker or of a backend. No method waits for it.
 //
 // The child has its own session, no file of the server but its log, and / as its directory. It gets SIGTERM when the
-// worker ends, in whatever way. pg_hactl then ends its own children at once, and removes its scratch directory.
+// parent ends, in whatever way. pg_hactl then ends its own children at once, and removes its scratch directory.
 #pragma once
 
 #include "member/work_meter.hpp"
-#include "runs.hpp"
+#include "shared/child.hpp"
 
-#include <sys/types.h>
+#include <cstdint>
+#include <optional>
 
-namespace pg_ha::backup {
+namespace pg_ha::config {
 
-// The words after "pg_hactl backup".
+// The words after "pg_hactl".
 using Arguments = std::vector<std::string>;
-Arguments arguments_to_run(Which which, Kind kind);
-Arguments arguments_to_record(Which which, const Run &failure);
 
 struct Ending {
     std::string failure; // empty: it has succeeded
@@ -26,7 +25,7 @@ struct Ending {
 class Program {
 public:
     // Throws std::system_error.
-    explicit Program(const Arguments &words);
+    explicit Program(const Arguments &words, const Streams &streams = {});
 
     // True if it has made no progress for that long. It has to be called regularly.
     bool hangs(double timeout_s);
@@ -45,4 +44,4 @@ private:
     std::uint64_t kill_at_ns_ = 0;
 };
 
-} // namespace pg_ha::backup
+} // namespace pg_ha::config

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "program.hpp"
 
-#include "config/server.hpp"
-#include "shared/child.hpp"
+#include "server.hpp"
 
 extern "C" {
 #include "miscadmin.h"
@@ -14,11 +13,11 @@ extern "C" {
 #include <sys/wait.h>
 #include <system_error>
 
-namespace pg_ha::backup {
+namespace pg_ha::config {
 
 namespace {
 
-constexpr uint64 cleanup_timeout_ns = 60 * config::second_ns;
+constexpr uint64 cleanup_timeout_ns = 60 * second_ns;
 constexpr double measuring_interval_max_s = 60;
 
 // Empty if the server has no Unix socket.
@@ -37,15 +36,16 @@ std::string first_socket_directory() {
 }
 
 // The server's own environment may name another server, and the child must reach this one.
-pid_t start_pg_hactl(const Arguments &words) {
+pid_t start_pg_hactl(const Arguments &words, const Streams &streams) {
     const std::string socket = first_socket_directory();
-    Launch launch = {.arguments = {installed_program("pg_hactl"), "backup"},
+    Launch launch = {.arguments = {installed_program("pg_hactl")},
                      .variables = {"PGHOST=" + (socket.empty() ? "localhost" : socket),
                                    "PGPORT=" + std::to_string(PostPortNumber), "PGDATABASE=postgres", "PGHOSTADDR",
                                    "PGSERVICE"},
                      .has_own_session = true,
                      .death_signal = SIGTERM,
-                     .directory = "/"};
+                     .directory = "/",
+                     .streams = streams};
     launch.arguments.insert(launch.arguments.end(), words.begin(), words.end());
     const pid_t child = start_program(launch);
     if (child < 0)
@@ -55,26 +55,11 @@ pid_t start_pg_hactl(const Arguments &words) {
 
 double seconds_after(std::uint64_t time_ns) { return static_cast<double>(boot_now_ns() - time_ns) / 1e9; }
 
-Arguments arguments_for(Which which, Arguments words) {
-    if (which == Which::second)
-        words.emplace_back("--second");
-    return words;
-}
-
 } // namespace
 
-Arguments arguments_to_run(Which which, Kind kind) {
-    if (kind == Kind::verify || kind == Kind::check)
-        return arguments_for(which, {name_of(kind), "-D", DataDir, "--scheduled"});
-    return arguments_for(which, {"now", "-D", DataDir, "--scheduled", "--type", name_of(kind)});
-}
-
-Arguments arguments_to_record(Which which, const Run &failure) {
-    return arguments_for(which, {"record", "-D", DataDir, "--reason", failure.detail, "--type", name_of(failure.kind)});
-}
-
-Program::Program(const Arguments &words)
-    : pid_(start_pg_hactl(words)), meter_(pid_, DataDir), measured_ns_(boot_now_ns()), progressed_ns_(measured_ns_) {}
+Program::Program(const Arguments &words, const Streams &streams)
+    : pid_(start_pg_hactl(words, streams)), meter_(pid_, DataDir), measured_ns_(boot_now_ns()),
+      progressed_ns_(measured_ns_) {}
 
 bool Program::hangs(double timeout_s) {
     if (timeout_s == 0 || seconds_after(measured_ns_) < std::min(timeout_s / 4, measuring_interval_max_s))
@@ -105,4 +90,4 @@ std::optional<Ending> Program::result() const {
     return Ending{WEXITSTATUS(status) == 0 ? "" : "pg_hactl exited with status " + std::to_string(WEXITSTATUS(status))};
 }
 
-} // namespace pg_ha::backup
+} // namespace pg_ha::config
