@@ -81,6 +81,7 @@ std::span<const Subcommand> subcommands() {
         {"restore", LONG_COMMAND(restore_command), "Open a scratch server, or restore the cluster, at an earlier time"},
         {"restore cleanup", LONG_COMMAND(restore_cleanup_command), "Remove the old data that a restore has kept"},
         {"backup record", COMMAND(backup_record_command), ""},
+        {"restart job", LONG_COMMAND(restart_job_command), ""},
         {"restore step", COMMAND(restore_step_command), ""},
         {"upgrade step", COMMAND(upgrade_step_command), ""},
         {"prepare invite", COMMAND(prepare_invite_command), ""},

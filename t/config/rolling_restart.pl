@@ -87,7 +87,7 @@ subtest 'two commands lower a limit, although the second is interrupted' => sub 
     is($cluster->wait_whole, $primary, 'the primary has kept its role');
     $cluster->ledger->wait(50, 'afterwards');
     note('longest time without a write: ' . $cluster->ledger->gap($since) . ' ms');
-    $ctl->says(0, qr{no server needs a restart}, 'nothing is left to do', @rolling, on($standby));
+    $ctl->says(0, qr{no server had to be restarted}, 'nothing is left to do', @rolling, on($standby));
 };
 
 subtest 'a change with which the first standby does not start is rolled back' => sub {
@@ -112,7 +112,7 @@ subtest 'a change with which the first standby does not start is rolled back' =>
     alter_system($other, 'RESET logging_collector');
     unlike(PgHaCluster::read_file($cluster->data($first) . '/postgresql.auto.conf'), qr{logging_collector},
         'the fallback has left no override');
-    $ctl->says(0, qr{no server needs a restart}, 'no restart is left', @rolling, on($other));
+    $ctl->says(0, qr{no server had to be restarted}, 'no restart is left', @rolling, on($other));
 };
 
 subtest 'a standby whose own files are wrong keeps running' => sub {

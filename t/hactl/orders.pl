@@ -179,7 +179,7 @@ SKIP: {
     PgHaCluster::write_file("$dir/restart-$_->{name}", "exec $dir/own$bindir/pg_ctl -D $_->{data} -l $_->{log} -t 120 restart\n")
         for map { $cluster->node($_) } $cluster->names;
     is($cluster->sql($_, 'SHOW pg_ha.replaced_files'), '', "$_ runs what is installed") for $cluster->names;
-    restart_rolling(0, qr{no server needs a restart}, 'nothing to do', @command);
+    restart_rolling(0, qr{no server had to be restarted}, 'nothing to do', @command);
 
     my ($library) = glob "$dir/own/usr/lib/postgresql/*/lib/pg_ha.so";
     $cluster->must_run('cp', $library, "$library.new");

@@ -9,7 +9,9 @@ use lib glob "$FindBin::Bin/../lib/*";
 use PgHaBackup;
 use Test::More;
 
-my $cluster = PgHaBackup->new(limit => 900, settings => "log_statement = all\n");
+# With the defect replay_stalled, a rolling restart would wait, and not begin the switchover that is to be cancelled.
+my $cluster =
+    PgHaBackup->new(limit => 900, settings => "log_statement = all\npg_ha.ignored_checks = 'replay_stalled'\n");
 my ($dir, $repository) = ($cluster->dir, $cluster->repository);
 
 # Each server finds this program first. It holds a backup while the file "hold" exists.
@@ -82,7 +84,7 @@ subtest 'a rolling restart' => sub {
     like(operator('SELECT ha_rolling_restart()', 'paris'), qr/\AERROR: +25006.*HINT: .*london/s, 'not on a standby');
     admin('BEGIN; SELECT ha_rolling_restart(); ROLLBACK');
     is(admin('SELECT count(*) FROM ha_jobs'), 0, 'a rollback withdraws the job');
-    is(result_of(operator('SELECT ha_rolling_restart()')), 'done|no server needs a restart', 'nothing is pending');
+    is(result_of(operator('SELECT ha_rolling_restart()')), 'done|no server had to be restarted', 'nothing is pending');
 
     like(plan_before_members_load(q{SELECT ha_config_set('max_files_per_process', '900')}), qr/^rome: restart/m,
         'a setting counts although no member had loaded it at the start');
@@ -94,14 +96,27 @@ subtest 'a rolling restart' => sub {
         qr/\AWARNING: +01000: each .*carts.*^NOTICE: .*rome: restart.*^t\z/ms, 'a dry run shows the plan');
     is(start_times(), $started, 'no server has restarted so far');
 
-    like(result_of(operator('SELECT ha_rolling_restart(accept_unlogged_loss => true)')), qr/\Adone\|/, 'it succeeds');
+    like(result_of(operator('SELECT ha_rolling_restart(accept_unlogged_loss => true)')),
+        qr/\Adone\|done: .*^WARNING: .*carts/ms, 'it succeeds, and its result has the warning');
+    is(admin('SELECT count(*) FROM ha_members WHERE streaming'), 2, 'the former primary streams by then');
     is(admin('SHOW max_files_per_process', $_), 900, "$_ has the setting") for $cluster->names;
     like(operator('SELECT requested_by, member, output FROM ha_jobs ORDER BY id DESC LIMIT 1', standby()),
         qr/\Aoperator\|$primary\|.*restarting rome in place.*^continuing on $primary$/ms,
         'the next primary has continued the job');
     admin('DROP TABLE carts');
 
+    # A standby that cannot replay makes the primary cancel the switchover.
     my $keeps_role = $primary;
+    admin($_) for q{ALTER SYSTEM SET max_files_per_process = 800}, 'SELECT pg_reload_conf()';
+    my @replayers = map { $cluster->process($_, 'startup') } grep { $_ ne $primary } $cluster->names;
+    kill 'STOP', @replayers;
+    my ($id) = operator('SELECT ha_rolling_restart()') =~ /(\d+)\z/;
+    my $row = $cluster->poll($primary, "SELECT state, output FROM ha_jobs WHERE id = $id", qr/\A(?!running)/,
+        'a job ends if its switchover is cancelled');
+    kill 'CONT', @replayers;
+    like($row, qr/\Afailed\|(?!.*continuing).*error: .*switchover/s, '... with that error, and after one attempt');
+    admin($_) for 'ALTER SYSTEM RESET max_files_per_process', 'SELECT pg_reload_conf()';
+
     like(result_of(admin(q{SELECT ha_config_set('max_locks_per_transaction', '40'); SELECT ha_rolling_restart()})),
         qr/\Adone\|/, 'a job outlives the restart of its primary, for a lower limit');
     is(admin('SHOW max_locks_per_transaction', $_), 40, "$_ has the limit") for $cluster->names;
@@ -132,8 +147,9 @@ subtest 'the setup of backups' => sub {
 
     like(admin("SELECT current_query() /* ha_backup_setup */, 'AWS_SECRET_ACCESS_KEY=a b'"), qr/KEY=[*]{3}'\|.*=a b\z/,
         'a credential is masked in the text of the statement, and not in its value');
-    like(operator("SELECT current_query() /* ha_backup_setup */, 'key=a b'"), qr/key=a b'\|/,
-        'but only a superuser can hide a text');
+    like(operator("SELECT current_query() /* ha_backup_setup */, 's3-key=Ab1 or this', 'key=1'"),
+        qr/s3-key=[*]{3} or this', 'key=1'\|/, 'another role can hide only the word after such a name');
+    operator("SELECT ha_backup_setup('/x', secrets => 's3-key-secret=battery')");
     my $logs = join '', map { $cluster->log_text($_) } $cluster->names;
     like($logs, qr/statement: SELECT ha_backup_setup.*cipher-pass =[*]+'/, 'the log has the calls');
     ok(($logs . admin('TABLE ha_jobs')) !~ /battery/, '... and neither the log nor a job has the passphrase');

@@ -38,7 +38,10 @@ struct RollingOptions {
     bool all = false;
     SwitchoverOptions switchover{};
     bool dry_run = false;
-    bool is_for_setup = false; // of backups; it also restarts a sole server, although its clients have to wait
+    bool is_for_setup = false; // of backups, or for SQL; it also restarts a sole server, although its clients wait
+
+    // An earlier run of the same job has ended with its server, which may still be restarting.
+    bool is_resumed = false;
 };
 
 constexpr const char *repeat_hint = "Run the same command again afterwards: it continues where it stopped.";
@@ -106,6 +109,7 @@ private:
     Survey wait_for_step();
     Survey wait_for_return(const Survey &before, const std::string &name);
 
+    void wait_for_newest_config();
     void print_plan(const Survey &survey);
     void wait_for_schema_checks(const Survey &survey);
     bool relieve_primary(const Survey &survey);
@@ -161,7 +165,8 @@ Survey RollingRestart::first_survey() {
                           exit_no_primary);
         return std::string();
     };
-    return wait_until(obstacle_of, std::identity(), std::min(options_.patience, first_survey_timeout_s));
+    return wait_until(obstacle_of, std::identity(),
+                      options_.is_resumed ? options_.patience : std::min(options_.patience, first_survey_timeout_s));
 }
 
 std::optional<Step> RollingRestart::step_in(const Survey &survey) const {
@@ -213,6 +218,14 @@ Survey RollingRestart::wait_for_return(const Survey &before, const std::string &
             std::string("The other members keep running. Check that server's log, and start it. ") + repeat_hint);
     };
     return wait_until(obstacle_of, at_timeout, options_.patience);
+}
+
+// A setting that was stored a moment ago is not pending on a member until that member has loaded it.
+void RollingRestart::wait_for_newest_config() {
+    std::string behind;
+    if (!poll_until(new_config_timeout, [&] { return (behind = member_without_newest_config(cluster_)).empty(); }))
+        throw Failure(behind + " has not loaded the cluster's newest configuration",
+                      std::string("Wait until its WAL replay has caught up. ") + repeat_hint);
 }
 
 // ---- the switchover ----
@@ -418,20 +431,19 @@ int RollingRestart::run() {
     first_survey();
     if (!options_.dry_run)
         lock_.hold(std::chrono::seconds(options_.patience));
-    // A setting that was stored a moment ago is not pending yet.
-    std::string behind;
-    (void)poll_until(new_config_timeout, [&] { return (behind = member_without_newest_config(cluster_)).empty(); });
+    wait_for_newest_config();
     Survey survey = first_survey();
+    if (options_.is_resumed && survey.servers.size() > 1)
+        survey = wait_for_step();
     for (const RollingServer &server : survey.servers)
         if (options_.all)
             forced_.insert(server.name);
     refuse_unequal_limits(survey.servers);
     print_plan(survey);
     if (!next_step(survey.servers, forced_) && standby_behind_limits(survey.servers).empty()) {
-        if (!behind.empty())
-            throw Failure(behind + " has not loaded the cluster's newest configuration", repeat_hint);
         require_configured_limits(survey.servers);
-        std::cout << "no server needs a restart" << std::endl;
+        std::cout << (options_.is_resumed ? "done: all restarts are complete" : "no server had to be restarted")
+                  << std::endl;
         return exit_done;
     }
     if (step_of_primary(survey.servers, forced_)) {
@@ -480,6 +492,18 @@ int restart_pending_servers(const Conninfo &conninfo, const SwitchoverOptions &s
     options.conninfo = conninfo;
     options.is_for_setup = true;
     return RollingRestart(options).run();
+}
+
+Action restart_job_command(CommandLine &line) {
+    RollingOptions rolling;
+    line.flag("rolling", rolling.is_for_setup, "restart one server at a time, or a sole server");
+    rolling.switchover.declare_for_restart(line);
+    line.flag("dry-run", rolling.dry_run, "only show what would be done");
+    line.flag("resumed", rolling.is_resumed, "continue after a restart or a change of the primary");
+    line.parse({.description = "The primary runs this command for ha_rolling_restart() and ha_backup_setup().",
+                .usage = {"--rolling [--resumed] [OPTION]..."},
+                .exit_status = "As for pg_hactl restart."});
+    return [rolling] { return RollingRestart(rolling).run(); };
 }
 
 Action restart_command(CommandLine &line) {

@@ -33,9 +33,13 @@ std::string MemoryFile::take() {
     return text;
 }
 
-config::Arguments for_this_server(config::Arguments words) {
+config::Arguments for_this_server(config::Arguments words, bool is_resumed) {
     if (words.front() != "restart")
         words.insert(words.end(), {"-D", DataDir});
+    else if (is_resumed)
+        words.insert(words.begin() + 1, {"job", "--resumed"});
+    else
+        words.insert(words.begin() + 1, "job");
     return words;
 }
 

@@ -22,8 +22,8 @@ private:
     off_t taken_ = 0;
 };
 
-// Adds the data directory, if the subcommand works on a local server.
-config::Arguments for_this_server(config::Arguments words);
+// Turns a command as a user would type it into the one that the server runs.
+config::Arguments for_this_server(config::Arguments words, bool is_resumed = false);
 
 struct Printed {
     config::Ending ending;

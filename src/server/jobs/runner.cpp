@@ -4,8 +4,8 @@
 // the primary ends the command. The next primary finds the row and starts the same command, which continues where it
 // stopped. A rolling restart passes its own switchover in that way.
 //
-// The commits wait for no standby, so the next primary may repeat a job that has just ended. A command must never
-// continue without the lease, or run beside the previous one on this server.
+// The commits wait for no standby, so the next primary may repeat a job that has just ended. A backup must never
+// continue without the lease, and no command may run beside the previous one on this server.
 #include "runner.hpp"
 
 #include "command.hpp"
@@ -35,9 +35,15 @@ constexpr int starts_max = 6;
 
 struct Run {
     explicit Run(const Job &job)
-        : id(job.id), program(for_this_server(os::split(job.command, ' ')), {file.descriptor(), file.descriptor()}) {}
+        : id(job.id), needs_lease(job.command.starts_with("backup")),
+          program(for_this_server(os::split(job.command, ' '), job.starts > 0),
+                  {file.descriptor(), file.descriptor()}) {}
 
     int64 id;
+
+    // The switchover of a rolling restart ends the lease. If it is cancelled, the command has to report that.
+    bool needs_lease;
+
     MemoryFile file;
     config::Program program;
     std::optional<config::Ending> ending;
@@ -49,7 +55,8 @@ struct Run {
 std::optional<Run> run;
 bool may_have_job = false;
 
-bool may_run() { return !ShutdownRequestPending && !postmaster_stops() && !RecoveryInProgress() && lease_holds(); }
+bool server_stops() { return ShutdownRequestPending || postmaster_stops(); }
+bool may_run() { return !server_stops() && !RecoveryInProgress() && lease_holds(); }
 
 // Stores nothing while the command prints nothing.
 void save_progress(Job job, Run &present) {
@@ -115,7 +122,7 @@ void supervise() {
     if (!run->ending)
         run->ending = run->program.result();
     run->unsaved += run->file.take();
-    const bool must_end = !may_run() || run->program.was_stopped();
+    const bool must_end = server_stops() || (run->needs_lease && !may_run()) || run->program.was_stopped();
     if (must_end && run->ending)
         run.reset();
     else if (must_end)

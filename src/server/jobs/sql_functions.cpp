@@ -11,6 +11,7 @@
 #include "repository/repository.hpp"
 #include "shared/compat.hpp"
 #include "shared/errcodes.hpp"
+#include "shared/invitation_mask.hpp"
 #include "shared/refusal.hpp"
 #include "shared/requester.hpp"
 #include "store.hpp"
@@ -71,13 +72,24 @@ void report(int level, std::string text) {
         config::emit(level, text);
 }
 
+// Without the signs of life, and other lines that only show progress.
+std::string warnings_in(const std::string &printed) {
+    constexpr std::string_view label = "WARNING:  ";
+    std::string warnings;
+    for (const std::string &line : os::lines_of(printed))
+        if (line.starts_with(label))
+            warnings.append(line, label.size()).append("\n");
+        else if (line.starts_with("HINT:  ") && !warnings.empty())
+            warnings.append(line).append("\n");
+    return os::trim(warnings);
+}
+
 // Returns the command's output.
 std::string run_or_refuse(const Arguments &words, std::string_view input = "") {
     const Printed printed = run_command(words, input);
     if (!printed.ending.failure.empty())
         refuse(printed);
-    constexpr std::string_view label = "WARNING:  ";
-    report(WARNING, printed.errors.substr(printed.errors.starts_with(label) ? label.size() : 0));
+    report(WARNING, warnings_in(printed.errors));
     return printed.output;
 }
 
@@ -171,7 +183,7 @@ bool awaits_archive_mode() {
     return !config::query_catalogs(query.c_str()).empty();
 }
 
-// The credentials reach each member in the caller's part. The job repeats the setup without them, for its restart.
+// The credentials reach each member in the caller's part. Only the restart is left for a job.
 int64 set_up_backups(FunctionCallInfo fcinfo) {
     const bool may_restart = !is_true(fcinfo, second) && !is_true(fcinfo, off) && !is_true(fcinfo, dry_run);
     if (!is_true(fcinfo, dry_run) && IsInTransactionBlock(true))
@@ -187,7 +199,7 @@ int64 set_up_backups(FunctionCallInfo fcinfo) {
     report(NOTICE, os::join(lines, "\n"));
     if (!may_restart || !awaits_archive_mode())
         return 0;
-    return start_job("backup setup" + switchover_flags(fcinfo, end_lock_holders));
+    return start_job("restart --rolling" + switchover_flags(fcinfo, end_lock_holders));
 }
 
 void cancel_job(int64 id) {
@@ -229,9 +241,11 @@ void put_job(FunctionCallInfo fcinfo, const Job &job) {
         return std::string(text);
     };
     const std::string output = os::trim(job.output);
-    std::string message = os::trim(output.substr(output.rfind('\n') + 1));
-    if (job.state == job_failed)
-        message = error_in(output);
+    std::string message = job.state == job_failed ? error_in(output) : "";
+    if (message.empty())
+        message = os::trim(output.substr(output.rfind('\n') + 1));
+    if (const std::string warnings = warnings_in(output); job.state == job_done && !warnings.empty())
+        message += "\nWARNING:  " + warnings;
     config::put_row(fcinfo, {std::to_string(job.id), job.command, job.state, message,
                              job.member.empty() ? Nullable() : job.member, job.requested_by, time(job.requested_at),
                              time(job.updated_at), output});
@@ -248,6 +262,7 @@ Datum ha_rolling_restart(PG_FUNCTION_ARGS) {
 
 Datum ha_backup_setup(PG_FUNCTION_ARGS) {
     using namespace pg_ha::jobs;
+    pg_ha::mask_invitation_in_statement(); // the extended protocol has reported the text again
     return on_primary(fcinfo, "set up backups", [fcinfo] { return set_up_backups(fcinfo); });
 }
 

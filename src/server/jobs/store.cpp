@@ -6,8 +6,10 @@
 
 extern "C" {
 #include "access/heapam.h"
+#include "access/xlog.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 }
 
@@ -44,7 +46,8 @@ void Job::fail(const std::string &reason) {
     output.append(error_prefix).append(reason).append("\n");
 }
 
-// A job that was silent for long must not surprise an operator, as after a restore or a stop of all members.
+// A job that was silent for long must not surprise an operator, as after a restore or a stop of all members. A standby
+// may only be behind.
 std::vector<Job> stored_jobs() {
     std::vector<Job> jobs;
     if (const Oid store = jobs_relation(); OidIsValid(store))
@@ -62,7 +65,8 @@ std::vector<Job> stored_jobs() {
         });
     std::ranges::sort(jobs, {}, &Job::id);
     for (Job &job : jobs)
-        if (job.state == job_running && GetCurrentTimestamp() - job.updated_at > silence_minutes_max * USECS_PER_MINUTE)
+        if (job.state == job_running && !RecoveryInProgress() &&
+            GetCurrentTimestamp() - job.updated_at > silence_minutes_max * USECS_PER_MINUTE)
             job.fail("the job was abandoned, because no primary has run it for " + std::to_string(silence_minutes_max) +
                      " minutes");
     return jobs;
@@ -106,7 +110,9 @@ void store_job(const Job &job) {
                                      CStringGetTextDatum(job.member.c_str()),
                                      Int32GetDatum(job.starts),
                                      CStringGetTextDatum(output.c_str())};
+        PushActiveSnapshot(GetTransactionSnapshot()); // for TOAST; a worker has none
         config::insert_row(store, values);
+        PopActiveSnapshot();
     });
 }
 

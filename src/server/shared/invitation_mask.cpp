@@ -8,6 +8,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include <algorithm>
 #include <initializer_list>
 #include <string_view>
 #include <utility>
@@ -100,15 +101,30 @@ bool sets_up_backups(const char *text) {
            (strstr(text, "ha_backup_setup") != nullptr || strstr(text, "HA_BACKUP_SETUP") != nullptr);
 }
 
-// The name of each credential of a repository ends with one of these words (src/cli/backup/setup_options.cpp).
+// How the names of a repository's credentials end (src/cli/backup/setup_options.cpp).
+constexpr std::string_view credential_names[] = {
+    "cipher-pass", "s3-key",      "key-secret", "access-key",  "access-key-id",
+    "azure-key",   "storage-key", "s3-token",   "-passphrase",
+};
+
+bool ends_with_credential_name(std::string_view text) {
+    const auto is_same = [](unsigned char given, char wanted) {
+        return (given == '_' ? '-' : pg_ascii_tolower(given)) == wanted;
+    };
+    text = text.substr(0, text.find_last_not_of(" \t") + 1);
+    return std::ranges::any_of(credential_names,
+                               [&](std::string_view name) { return std::ranges::ends_with(text, name, is_same); });
+}
+
+// The call fails for a role that is no superuser, and is logged. Such a role can hide only the characters of a key.
 void mask_credentials(char *text) {
-    for (const char *word : {"key", "secret", "pass"})
-        for (char *at = text; (at = strcasestr(at, word)) != nullptr;) {
-            at += strlen(word);
-            at += strspn(at, " \t");
-            if (*at == '=')
-                mask_chosen_password({text, at}, at + 1);
-        }
+    for (char *at = text; (at = strchr(at, '=')) != nullptr;) {
+        if (!ends_with_credential_name({text, at++}))
+            continue;
+        mask_chosen_password({text, at}, at);
+        for (at += strspn(at, " \t"); isalnum(static_cast<unsigned char>(*at)) != 0 || *at == '+' || *at == '/'; at++)
+            *at = '*';
+    }
 }
 
 // The length stays, because positions in the text are in use.
