@@ -96,10 +96,14 @@ inline constexpr std::size_t trouble_bytes_max = 300;
 
 // What a member's ha_health says, for the verdict of the others. Release 1.6 sends none.
 struct Troubles {
-    // Primary only: why clients cannot write. Empty if they can.
+    // Primary only: why commits hang. Empty if they do not.
     std::string of_writes{};
 
     std::string warnings{};
+
+    // Primary only: its sessions begin read-only, and whether pg_ha.ignored_checks accepts that.
+    bool is_read_only = false;
+    bool accepts_read_only = false;
 
     bool operator==(const Troubles &) const = default;
 };

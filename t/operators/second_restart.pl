@@ -51,6 +51,12 @@ $cluster->stop('rome');
 $cluster->poll('london', q{SELECT liveness <> 'alive' FROM ha_members WHERE name = 'rome'}, 't', 'rome is down');
 refuses('paris', 'rome', 'the last standby is not restarted');
 
+$cluster->sql('london', $_) for 'ALTER SYSTEM SET default_transaction_read_only = on', 'SELECT pg_reload_conf()';
+$cluster->poll('london', 'SELECT writable FROM ha_cluster', 'f', 'sessions begin read-only');
+refuses('paris', 'rome', 'that does not make the majority dispensable');
+$cluster->sql('london', $_) for 'ALTER SYSTEM RESET default_transaction_read_only', 'SELECT pg_reload_conf()';
+$cluster->poll('london', 'SELECT writable FROM ha_cluster', 't', 'sessions can write again');
+
 $receiver = $cluster->process('paris', 'walreceiver');
 kill 'STOP', $receiver;
 $cluster->try_sql('london', 'INSERT INTO news DEFAULT VALUES', 1);

@@ -57,7 +57,7 @@ std::string take_restart_turn(const std::string &name) {
     const int needed_standbys = snapshot->synchronous ? snapshot->min_sync_standbys : 0;
     const bool ends_majority = other_votes == snapshot->voters / 2;
     const bool ends_commits = holds_commits(asking) && other_copies == needed_standbys;
-    if (snapshot->writable && asking.voter && !away.empty() && (ends_majority || ends_commits))
+    if (snapshot->takes_commits && asking.voter && !away.empty() && (ends_majority || ends_commits))
         return os::join(away, ", ");
     config_state->restart_turns.at(own) = {asking.id, asking.incarnation, boot_now_ns() + turn_length_ns};
     return "";

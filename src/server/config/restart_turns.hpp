@@ -3,7 +3,7 @@
 // Refuses a restart that would stop writes because another voter is away. The primary decides, and counts a member as
 // away from the moment it allows the restart, so that simultaneous calls see each other.
 //
-// It must never refuse the only restart, or one in a cluster that cannot write anyway: that may be the repair.
+// It must never refuse the only restart, or one in a cluster that cannot commit anyway: that may be the repair.
 #pragma once
 
 #include <string>

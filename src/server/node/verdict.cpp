@@ -53,6 +53,8 @@ Phrases problems_of(const MemberStatus &member, const MemberRow &row, const Outs
                            " s");
     if (row.is_primary && !said.troubles.of_writes.empty())
         problems.push_back("accepts no writes: " + said.troubles.of_writes);
+    if (row.is_primary && said.troubles.is_read_only && !said.troubles.accepts_read_only)
+        problems.emplace_back("accepts no writes: default_transaction_read_only is on");
     if (has_code(row, "slots_lost"))
         problems.push_back("lacks replication slots that were lost with a former primary: " + said.logical_slots.lost);
     if (has_code(row, "slots_at_risk"))
@@ -90,9 +92,9 @@ Troubles own_troubles() {
         if (text[0] != '\0')
             warnings.emplace_back(text);
     };
-    if (is_primary && DefaultXactReadOnly &&
-        std::ranges::count(check_names_in(guc_ignored_checks), "default_transaction_read_only") == 0)
-        troubles.of_writes = "default_transaction_read_only is on";
+    troubles.is_read_only = is_primary && DefaultXactReadOnly;
+    troubles.accepts_read_only =
+        std::ranges::contains(check_names_in(guc_ignored_checks), "default_transaction_read_only");
     if (missing_workers().count > 0)
         warnings.push_back(std::string("max_worker_processes leaves no slot for ") + missing_workers().names);
     if (HealthTable table; read_health(&table))
@@ -145,8 +147,10 @@ void fill_health(const Status &status, Snapshot *out) {
         if (member.liveness == Liveness::alive && !said.troubles.warnings.empty())
             problems.push_back("warning: " + said.troubles.warnings);
         put_joined(row.problem, problems, "; ");
-        if (has_primary && &row == primary)
-            out->writable = row.can_serve && has_standbys && said.troubles.of_writes.empty();
+        if (has_primary && &row == primary) {
+            out->takes_commits = row.can_serve && has_standbys && said.troubles.of_writes.empty();
+            out->writable = out->takes_commits && !said.troubles.is_read_only;
+        }
     }
     all.insert(all.end(), of_cluster.begin(), of_cluster.end());
     put_joined(out->problems, all, "\n");

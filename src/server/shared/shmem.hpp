@@ -75,7 +75,8 @@ struct Snapshot {
     bool quorum, synchronous, failover_possible, configuration_in_force, paused, handing_over, order_holds;
     bool awaits_successor;
     char health[16];                  // see node/verdict.hpp
-    bool writable;                    // clients can write on the primary
+    bool takes_commits;               // the primary serves clients, and would acknowledge a commit
+    bool writable;                    // ... and its sessions do not begin read-only
     char successor[ha_name_bytes];    // empty: none
     int32 settings[cluster_settings]; // of the cluster, or setting_not_set: each server goes by its own
     uint32 config_term;
