@@ -37,6 +37,15 @@ groups:
           summary: "{{ $value }} servers of {{ $labels.scope }} report that they are the primary"
           description: "A failover between two scrapes can cause this briefly, but not for a minute. Check whether two clusters share a scope."
 
+      - alert: PgHaDegraded
+        # Any problem of ha_status(), also one that has no rule of its own.
+        expr: max by (scope) (pg_ha_healthy) == 0 unless on (scope) max by (scope) (patroni_is_paused) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.scope }} is not healthy"
+          description: "ha_status() and pg_hactl status name the problem."
+
       - alert: PgHaNoFailover
         expr: max by (scope) (pg_ha_failover_possible) == 0 unless on (scope) max by (scope) (patroni_is_paused) == 1
         for: 5m

@@ -49,6 +49,21 @@ tests:
       - {expr: 'count(ALERTS)', eval_time: 6m}
       - {expr: 'count(ALERTS)', eval_time: 25m}
 
+  - name: a lasting problem, but not a restart, a pause, or one server's view
+    interval: 15s
+    input_series:
+      - {series: 'pg_ha_healthy{scope="lasting",name="a"}', values: '1x4 0x40'}
+      - {series: 'pg_ha_healthy{scope="restart",name="a"}', values: '1x30 0x14'}
+      - {series: 'pg_ha_healthy{scope="paused",name="a"}', values: '0x44'}
+      - {series: 'patroni_is_paused{scope="paused",name="a"}', values: '1x44'}
+      - {series: 'pg_ha_healthy{scope="one view",name="a"}', values: '0x44'}
+      - {series: 'pg_ha_healthy{scope="one view",name="b"}', values: '1x44'}
+    promql_expr_test:
+      - expr: 'count by (alertname, scope) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PgHaDegraded",scope="lasting"}', value: 1}
+
   - name: nobody answers
     interval: 15s
     input_series:

@@ -110,7 +110,8 @@ edit_answers('/pg_ha',
 shows(title => 'Health unknown');
 is($browser->value(q{document.querySelectorAll('#verdict.good, #members .good, #topology .good').length}), 0,
     'with the document of release 1.6, no member is green');
-unlike($browser->value('document.body.innerText'), qr/undefined|is healthy|can write/, 'and the page claims nothing');
+unlike($browser->value(q{document.body.innerText.replace(document.getElementById('events').innerText, '')}),
+    qr/undefined|is healthy|can write/, 'and the page claims nothing, apart from its dated events');
 
 # -- the charts, with 15 members
 edit_answers('/samples', <<~'END');

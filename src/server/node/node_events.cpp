@@ -143,19 +143,22 @@ void NodeWorker::tell_health() {
     }
 }
 
-// Only the primary reports, so that the cluster sends one alert.
+// Only the primary reports, so that the cluster sends one alert. A predecessor may have sent `degraded`, so each new
+// primary reports once that the cluster is healthy.
 void NodeWorker::tell_verdict(Instant now) {
     const bool is_primary = strcmp(snapshot_->role, "primary") == 0;
     const bool is_healthy = strcmp(snapshot_->health, health_healthy) == 0;
     degraded_since_ = is_primary && !is_healthy ? std::min(degraded_since_, now) : never;
-    if (is_healthy && has_reported_degraded_) {
-        has_reported_degraded_ = false;
-        membership_->control.note(note_now("healthy", "the cluster is healthy again"));
-    } else if (!has_reported_degraded_ && degraded_since_ != never && now - degraded_since_ >= degraded_reported_after) {
-        has_reported_degraded_ = true;
-        const std::string problems = os::join(os::lines_of(snapshot_->problems), "; ");
-        membership_->control.note(note_now("degraded", "the cluster is degraded: " + problems));
-    }
+    if (!is_primary)
+        reported_healthy_.reset();
+    if (!is_primary || reported_healthy_ == is_healthy)
+        return;
+    if (!is_healthy && now - degraded_since_ < degraded_reported_after)
+        return;
+    reported_healthy_ = is_healthy;
+    const std::string problems = os::join(os::lines_of(snapshot_->problems), "; ");
+    membership_->control.note(is_healthy ? note_now("healthy", "the cluster is healthy")
+                                         : note_now("degraded", "the cluster is degraded: " + problems));
 }
 
 // What this server knew before it was started.

@@ -142,8 +142,8 @@ private:
     Instant refused_due_{};
     LagMeter lag_meter_;
     Instant degraded_since_ = never;
-    bool has_reported_degraded_ = false;
-    std::bitset<ha_checks_max> troubles_; // told as such
+    std::optional<bool> reported_healthy_; // nothing: no verdict has been reported since this server became the primary
+    std::bitset<ha_checks_max> troubles_;  // told as such
     bool postmaster_died_ = false;
     bool woken_ = true; // by latch or signal: look at PostgreSQL again
 };
