@@ -172,10 +172,9 @@ Json member_json(const HttpView &view, const MemberRow &member) {
         json["pending_restart"] = true;
     if (member.is_primary)
         return json;
-    const std::uint64_t received = member.is_gone() ? 0 : member.received();
-    add_lag(json, "receive_", received, member.lag_bytes);
-    add_lag(json, "replay_", member.is_gone() ? 0 : member.replayed_lsn, member.replay_lag_bytes);
-    add_lag(json, "", received, member.lag_bytes);
+    add_lag(json, "receive_", member.received(), member.lag_bytes);
+    add_lag(json, "replay_", member.replayed_lsn, member.replay_lag_bytes);
+    add_lag(json, "", member.received(), member.lag_bytes);
     return json;
 }
 
@@ -197,11 +196,11 @@ Json overview_member(const HttpView &view, const MemberRow &m) {
                  {"priority", m.priority},
                  {"in_sync_set", m.in_sync_set},
                  {"fenced", m.fenced},
-                 {"streaming", m.streaming && !m.is_gone()},
+                 {"streaming", m.streaming},
                  {"timeline", m.timeline},
-                 {"lsn", to_string(static_cast<Lsn>(m.is_gone() ? 0 : m.received()))},
-                 {"replayed_lsn", to_string(static_cast<Lsn>(m.is_gone() ? 0 : m.replayed_lsn))},
-                 {"lag_bytes", m.is_gone() ? -1 : m.lag_bytes},
+                 {"lsn", to_string(static_cast<Lsn>(m.received()))},
+                 {"replayed_lsn", to_string(static_cast<Lsn>(m.replayed_lsn))},
+                 {"lag_bytes", m.lag_bytes},
                  {"replay_lag_bytes", m.current_replay_lag()},
                  {"lag_ms", m.lag_ms},
                  {"verdict", verdict_json(view, &m)},
@@ -276,7 +275,7 @@ std::string cluster_document(const HttpView &view) {
     Json members = Json::array();
     for (const MemberRow &member : view.members)
         if (!member.is_witness())
-            members.push_back(member_json(view, member));
+            members.push_back(member_json(view, member.shown()));
     Json json = {{"members", std::move(members)}};
     if (view.paused)
         json["pause"] = true;
@@ -313,7 +312,7 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
     }
     json["members"] = Json::array();
     for (const MemberRow &member : view.members)
-        json["members"].push_back(overview_member(view, member));
+        json["members"].push_back(overview_member(view, member.shown()));
     json["routed_sessions"] = {{"write_port", view.routed.write_port},
                                {"read_port", view.routed.read_port},
                                {"unmovable", view.routed.unmovable}};

@@ -7,6 +7,7 @@
 #include "core/resources.hpp"
 
 #include <cstdint>
+#include <cstring>
 #include <string_view>
 
 namespace pg_ha {
@@ -64,6 +65,20 @@ struct MemberRow {
 
     // The fields from its heartbeats then hold its last values. They serve decisions, and no output shows them.
     bool is_gone() const { return has_liveness("unreachable"); }
+
+    // The row for an output, without those values.
+    MemberRow shown() const {
+        MemberRow row = *this;
+        if (!is_gone())
+            return row;
+        if (std::string_view(role) != "deposed") // that is this server's conclusion
+            std::strcpy(row.role, "unknown");
+        row.streaming = false;
+        row.term = row.timeline = 0;
+        row.lsn = row.replayed_lsn = 0;
+        row.lag_bytes = row.replay_lag_bytes = row.lag_ms = -1;
+        return row;
+    }
 
     // The end of its WAL; 0: unknown.
     std::uint64_t received() const { return position_known ? lsn : 0; }

@@ -14,6 +14,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <ranges>
 
 namespace pg_ha {
 
@@ -185,7 +186,7 @@ constexpr MemberMetric member_metrics[] = {
      [](const MemberRow &m) -> double { return m.is_witness() || m.is_primary || !m.has_liveness("alive") ? unknown : m.streaming; }},
     {"pg_ha_member_fenced", "1 if an operator has fenced the member with ha_fence().",
      [](const MemberRow &m) -> double { return m.fenced; }},
-    {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received.",
+    {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received. Reachable members only.",
      [](const MemberRow &m) { return m.is_witness() || m.lag_bytes < 0 ? unknown : static_cast<double>(m.lag_bytes); }},
     {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the member has not replayed. Reachable members only.",
      [](const MemberRow &m) { return m.current_replay_lag() < 0 ? unknown : static_cast<double>(m.current_replay_lag()); }},
@@ -315,7 +316,7 @@ std::string metrics_text(const HttpView &view) {
         text.add(metric.value(view));
     }
     if (view.known) { // old news would hide from alerts what other servers see
-        add_family(text, member_metrics, view.members, member_labels);
+        add_family(text, member_metrics, view.members | std::views::transform(&MemberRow::shown), member_labels);
         add_defects(text, view);
         add_family(text, link_metrics, view.links, [](const HttpLink &l) { return label("member", l.to); });
         add_resources(text, view.members);

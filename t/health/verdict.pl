@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # ha_status() on each member names a fault within 15 s, and pg_hactl, HTTP and the metrics show the same verdict. The
-# lag agrees with pg_stat_replication under load, and grows when a stream stalls.
+# lag agrees with pg_stat_replication under load, and grows when a stream stalls. A busy site raises no false alert.
 use strict;
 use warnings;
 use FindBin;
@@ -11,6 +11,7 @@ use PgHaCluster;
 use PgHaCtl;
 use PgHaHttp;
 use Test::More;
+use Time::HiRes qw(time);
 
 my $cluster = PgHaCluster->new(http => 1);
 my $ctl = PgHaCtl->new($cluster);
@@ -71,6 +72,17 @@ my ($ours, $theirs) = split /\|/, $cluster->sql('london', "SELECT $median ours),
 cmp_ok(abs($ours - $theirs), '<', 100_000, "the lag agrees with pg_stat_replication: $ours and $theirs bytes");
 is($cluster->sql('london', 'SELECT DISTINCT health FROM samples'), 'healthy', '... and the load raises no alarm');
 
+# -- DDL of all kinds, for longer than the interval of the checks
+my %last_event = map { $_ => $cluster->sql($_, 'SELECT max(number) FROM ha_events') } @live;
+for (my ($end, $round) = (time + 16, 1); time < $end; $round++) {
+    $cluster->sql('london', $_) for "CREATE TABLE orders$round AS SELECT generate_series(1, 1000)::text AS id",
+        "CREATE INDEX CONCURRENTLY ON orders$round (id)", 'CREATE EXTENSION cube', 'CREATE DATABASE tenant',
+        "ALTER DATABASE tenant SET work_mem = '${round}MB'", 'VACUUM FULL pg_extension', 'SELECT pg_reload_conf()',
+        'SELECT pg_sleep(2)', 'DROP DATABASE tenant', 'DROP EXTENSION cube', "DROP TABLE orders$round";
+}
+is($cluster->sql($_, "SELECT code, reason FROM ha_events WHERE number > $last_event{$_}"
+    . q{ AND code IN ('unfit', 'problem', 'degraded')}), '', "DDL raises no alarm on $_") for @live;
+
 # -- streams stall
 my %receiver = map { $_ => $cluster->process($_, 'walreceiver') } qw(paris rome);
 kill 'STOP', $receiver{rome};
@@ -88,7 +100,8 @@ all_say('healthy', 1, '', 'the streams continue');
 set($_, 'SET default_transaction_read_only = on') for @live;
 all_say('degraded', 0, qr/london: accepts no writes: default_transaction_read_only is on/, 'a read-only primary');
 set('london', q{SET pg_ha.ignored_checks = 'default_transaction_read_only'});
-all_say('healthy', 1, '', '... unless that is deliberate');
+all_say('healthy', 0, '', 'if that is deliberate, it is no problem, but still admits no write');
+isnt(($cluster->try_sql('london', q{INSERT INTO ballast VALUES ('x')}))[0], 0, 'control: a write fails');
 set($_, 'RESET default_transaction_read_only') for @live;
 
 # -- maintenance mode, and another member's warning
@@ -104,15 +117,30 @@ set('rome', 'RESET work_mem');
 
 # -- a member is gone
 my $alerts = q{SELECT string_agg(reason, '; ' ORDER BY number) FROM ha_events WHERE code IN ('degraded', 'healthy')};
-is($cluster->sql('london', $alerts), '', 'short faults have sent no alert');
+is($cluster->sql('london', $alerts), 'the cluster is healthy', 'short faults have sent no alert');
 $cluster->kill_everything('rome');
 @live = qw(london paris);
 all_say('degraded', 1, qr/london: a failover is not possible: .*rome: is unreachable/, 'a member is gone');
 is($cluster->sql('paris', q{SELECT streaming, num_nonnulls(role, term, timeline, lsn, replayed_lsn, lag_bytes, lag,
     in_recovery) FROM ha_status() WHERE name = 'rome'}), 'f|0', '... and no column has its last value');
+my ($gone) = grep { $_->{name} eq 'rome' } @{ PgHaHttp::document($cluster, 'paris', '/pg_ha')->{members} };
+is("@$gone{qw(role timeline lsn replayed_lsn lag_bytes replay_lag_bytes lag_ms)}", 'unknown 0 0/0 0/0 -1 -1 -1',
+    '... nor has /pg_ha');
+unlike((PgHaHttp::ask($cluster, 'paris', '/metrics'))[1], qr/^pg_ha_member_\w*lag_\w+\{.*member="rome"/m,
+    '... nor a metric');
 $cluster->until_true(90, 'the primary reports that the cluster stays degraded',
-    sub { $cluster->sql('london', $alerts) =~ /^the cluster is degraded: rome is unreachable; a failover/ });
-$cluster->start('rome');
-$cluster->poll('london', $alerts, qr/; the cluster is healthy again$/, '... and the end of that');
+    sub { $cluster->sql('london', $alerts) =~ /; the cluster is degraded: rome is unreachable; a failover/ });
 is($cluster->sql('paris', $alerts), '', 'no standby repeats the alert');
+
+# -- the alert ends under another primary
+my $sent = $cluster->sql('london', $alerts);
+$cluster->sql('london', 'SELECT ha_pause()');
+$cluster->start('rome');
+$cluster->poll('london', 'SELECT bool_and(in_sync_set) FROM ha_members', 't', 'rome is back');
+$cluster->switch_over('london', 'paris');
+$cluster->wait_standby_of('london', 'paris');
+$cluster->sql('paris', 'SELECT ha_resume()');
+$cluster->poll('paris', $alerts, 'the cluster is healthy', 'the next primary reports the end');
+$cluster->poll('london', 'SELECT health FROM ha_cluster', 'healthy', 'the former primary sees it');
+is($cluster->sql('london', $alerts), $sent, '... and does not repeat it');
 done_testing();
