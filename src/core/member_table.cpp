@@ -85,6 +85,7 @@ Hearing MemberTable::heard(NodeId id, const Run &run, Instant now) {
     note_run(row, run);
     row.heard = now;
     row.heard_in = run.instance;
+    row.gone = Incarnation::none;
     return result;
 }
 
@@ -121,6 +122,11 @@ void MemberTable::answered(NodeId id, Duration rtt) {
         row.rtt = rtt;
     else
         row.rtt = (row.rtt * 7 + std::min(rtt, 2 * row.rtt)) / 8;
+}
+
+void MemberTable::note_gone(NodeId id) {
+    if (const Row *known = find(id))
+        row(id).gone = known->report.incarnation;
 }
 
 void MemberTable::forget_except(const Configuration &configuration) {

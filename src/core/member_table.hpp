@@ -42,6 +42,10 @@ public:
         Heard unprocessed{};      // the newest message that has arrived while the node waited for its disk
         Duration rtt{0};
         std::uint32_t missed = 0;
+        Incarnation gone = Incarnation::none; // the run whose port has refused a connection since it was heard
+
+        // It may still count as alive, but would not vote.
+        bool has_gone() const { return gone != Incarnation::none && gone == report.incarnation; }
     };
 
     MemberTable() = default;
@@ -59,6 +63,7 @@ public:
     void raise_life(NodeId id, Life life);
     void answered(NodeId id, Duration rtt);
     void asked(NodeId id) { ++row(id).missed; }
+    void note_gone(NodeId id);
     void forget_except(const Configuration &configuration);
 
     const Row *find(NodeId id) const;

@@ -433,6 +433,7 @@ void Node::Impl::link_up(NodeId peer) {
 void Node::Impl::peer_gone(NodeId peer) {
     peers.connected.erase(peer);
     peers.dialled.erase(peer);
+    peers.table.note_gone(peer);
     election.for_successor.note_gone(peer, now);
     if (peer != primary || acts())
         return;

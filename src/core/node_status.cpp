@@ -222,7 +222,7 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         const MemberTable::Row *row = peers.table.find(member.id);
         const LocalState &state = self ? local : row ? row->report.local
                                                      : LocalState{};
-        const bool alive = self || liveness(member.id, at) == Liveness::alive;
+        const bool alive = self || (liveness(member.id, at) == Liveness::alive && !row->has_gone());
         const bool witness = member.kind == MemberKind::witness;
         if (!alive || cannot_save(member, at) || wal_is_damaged(state) || (!witness && !(state.position_known && state.in_recovery))) {
             missing += (missing.empty() ? "" : ", ") + member.name +

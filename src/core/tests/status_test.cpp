@@ -66,6 +66,20 @@ TEST_F(StatusForPeople, WhoCannotSaveItsStateWouldNotVote) {
     EXPECT_TRUE(says(node->status(now).failover_reason, "missing n3 (cannot write its state file)")) << node->status(now).failover_reason;
 }
 
+TEST_F(StatusForPeople, AStandbyThatHasStoppedWouldNotVote) {
+    start_as_primary();
+    for (const unsigned n : {2U, 3U})
+        hear(n, 1, confirmation(now, disk.configuration.version, report(n, 1)));
+    const auto is_missing = [this] { return says(node->status(now).failover_reason, "missing n3 (not reachable)"); };
+    EXPECT_FALSE(is_missing());
+    step(PeerGone{id(3)});
+    EXPECT_TRUE(is_missing()) << "although its last heartbeat is recent";
+    step(LinkUp{id(3)});
+    EXPECT_TRUE(is_missing()) << "its report is still that of before the stop";
+    hear(3, 1, confirmation(now, disk.configuration.version, report(3, 1)));
+    EXPECT_FALSE(is_missing());
+}
+
 TEST_F(StatusForPeople, AStandbySaysThatItCannotSaveUntilItCan) {
     start(2);
     step(Sampled{local, {}});

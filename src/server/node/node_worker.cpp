@@ -159,6 +159,7 @@ NetCallbacks NodeWorker::callbacks() {
             return;
         membership_->control.gate().link_changed(peer, false);
         driver()->handle(PeerGone{peer});
+        status_due_ = {}; // a script may ask as soon as it has stopped that member
     };
     calls.log = [](NetLogLevel level, const std::string &line) { // ereport below ERROR returns
         ereport(log_level(level), (errmsg("pg_ha: %s", line.c_str()), level == NetLogLevel::warning ? hint_doctor() : 0));
