@@ -133,7 +133,8 @@ $changed = time;
 $cluster->heal;
 in_shop('DROP EXTENSION hstore');
 expect('paris', '');
-expect('rome', 'missing_locale', "lacks the locale \"$locale\"");
+# That DDL needs a scan, and no process can enter a database without its locale.
+expect('rome', 'missing_locale,not_checked', "lacks the locale \"$locale\"");
 
 $changed = time;
 $cluster->sql('london', 'DROP DATABASE shop');

@@ -92,8 +92,10 @@ void request_scan_after_replay(XLogReaderState *record) {
 
 // It takes no lock, because the node worker must not wait.
 void interrupt_catalog_scan() {
-    if (const uint32 pid = pg_atomic_read_u32(&shared->scanner.pid); pid != 0 && shared->scanner.reads_catalogs)
+    if (const uint32 pid = pg_atomic_read_u32(&shared->scanner.pid); pid != 0 && shared->scanner.reads_catalogs) {
+        shared->scanner.is_interrupted = true;
         kill(static_cast<pid_t>(pid), SIGTERM);
+    }
 }
 
 } // namespace pg_ha

@@ -8,6 +8,7 @@
 #include "catalog_scan.hpp"
 
 #include "catalog_reader.hpp"
+#include "check_worker.hpp"
 #include "schema_comparison.hpp"
 #include "shared/workers.hpp"
 
@@ -35,6 +36,9 @@ constexpr Duration scan_retry = std::chrono::seconds(2);
 constexpr Duration rescan_interval_per_database = std::chrono::minutes(5);
 constexpr int retry_doublings_max = 4;
 
+// Fewer failures in a row may be conflicts with the copy or the removal of a database.
+constexpr int failures_until_late = 3;
+
 // A failover causes reloads, and is over by then. So is the unpacking of most packages.
 constexpr Duration trial_after_change = std::chrono::seconds(3);
 
@@ -53,7 +57,6 @@ struct DatabaseScan {
     bool has_new_ddl = false;
     int failures = 0;
     bool is_cut_short = false;
-    Instant owed_since = never; // a failure postpones `due`, but not this
 };
 
 struct CatalogScans {
@@ -65,10 +68,11 @@ struct CatalogScans {
     Instant next_step{};
     Instant merge_due = never;
     Instant trial_due = never;
-    Instant trial_owed_since = never;
+    int trial_failures = 0;
     uint64 trial_started_ns = 0;
     uint64 host_stamp = 0;
     BackgroundWorkerHandle *scanner = nullptr;
+    CheckProgress progress;
 };
 CatalogScans scans;
 
@@ -140,6 +144,8 @@ bool start_scanner(Oid database, bool is_trial) {
     shared->scanner.database = database;
     shared->scanner.is_trial = is_trial;
     shared->scanner.cpu_ns = 0;
+    shared->scanner.is_interrupted = false;
+    scans.progress = {};
     return start_worker("pg_ha scanner", "pg_ha_scanner_main", &scans.scanner, MyProcPid);
 }
 
@@ -185,10 +191,14 @@ void collect_job(Instant now) {
     const Duration cpu_time = std::chrono::nanoseconds(job.cpu_ns);
     const auto database = scans.databases.find(job.database);
     const bool is_listed = database != scans.databases.end();
-    if (job.is_trial)
+    if (job.cpu_ns == 0 && job.is_interrupted) { // a query that holds up WAL replay is no fault, and the job stays due
+        scans.next_step = now + scan_retry;
+        return;
+    }
+    if (job.is_trial) {
         scans.trial_due = now + std::max(trial_interval, cpu_time * trial_pause_factor);
-    if (job.is_trial && job.cpu_ns != 0)
-        scans.trial_owed_since = never;
+        scans.trial_failures = job.cpu_ns == 0 ? scans.trial_failures + 1 : 0;
+    }
     if (is_listed && job.cpu_ns == 0) {
         database->second.due = now + scan_retry * (1 << std::min(database->second.failures++, retry_doublings_max));
         scans.trial_due = job.is_trial ? now + scan_retry : scans.trial_due;
@@ -211,17 +221,11 @@ Instant scan_step(Instant now) {
     return started ? now : now + scan_retry;
 }
 
-// The node worker judges this time, so that it also notices a manager worker that hangs.
-void publish_scan_progress(Instant now) {
-    if (scans.trial_due <= now)
-        scans.trial_owed_since = std::min(scans.trial_owed_since, now);
-    Instant current = std::min(now, scans.trial_owed_since);
-    for (auto &[oid, scan] : scans.databases) {
-        if (scan.due <= now)
-            scan.owed_since = std::min(scan.owed_since, now);
-        current = std::min(current, scan.owed_since);
-    }
-    pg_atomic_write_u64(&shared->schema_current_ns, std::chrono::nanoseconds(current.time_since_epoch()).count());
+bool schema_check_is_late() {
+    const auto keeps_failing = [](const auto &entry) { return entry.second.failures >= failures_until_late; };
+    const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&shared->scanner.pid));
+    const bool hangs = (scans.scanner != nullptr || pid != 0) && check_hangs(scans.progress, pid);
+    return hangs || scans.trial_failures >= failures_until_late || std::ranges::any_of(scans.databases, keeps_failing);
 }
 
 } // namespace
@@ -245,7 +249,7 @@ long scan_catalogs() {
             scans.trial_due = std::min(scans.trial_due, now);
         scans.next_step = scan_step(now);
     }
-    publish_scan_progress(now);
+    pg_atomic_write_u64(&shared->schema_advanced_ns, schema_check_is_late() ? 0 : boot_now_ns());
     return std::chrono::ceil<std::chrono::milliseconds>(scan_delay).count();
 }
 

@@ -1,33 +1,60 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Decides when a check that gives no result is a defect, whatever keeps it from running.
+// Decides when a check that gives no result is a defect. The manager worker judges the check's worker by its progress,
+// and the node worker judges the manager worker.
 //
 // Must never count the time in which the host was paused, or in which no check is expected.
 #pragma once
 
 #include "core/types.hpp"
+#include "process_state.hpp"
 
 #include <algorithm>
 
 namespace pg_ha {
 
+// Follows one run of a check's worker.
+class CheckProgress {
+public:
+    // Call it at each step of the manager worker. `state` is absent if the worker has no process yet.
+    bool hangs(const std::optional<ProcessState> &state, bool waits_for_catalog, Instant now) {
+        const Duration elapsed = looked_ == never ? Duration{0} : std::min(now - looked_, longest_step);
+        const bool is_stuck = state && state->activity == Activity::blocked && state->switches == switches_;
+        looked_ = now;
+        switches_ = state ? state->switches : 0;
+        age_ += elapsed;
+        stall_ = is_stuck || waits_for_catalog ? stall_ + elapsed : Duration{0};
+        return stall_ >= stall_timeout || age_ > run_timeout;
+    }
+
+private:
+    // The readiness checks may begin 10 s after a fault, which is then still reported within 15 s.
+    static constexpr Duration stall_timeout = std::chrono::seconds(3);
+
+    // A round of the readiness checks may wait 32 s for logins and a trial start, which have their own timeouts.
+    static constexpr Duration run_timeout = std::chrono::seconds(45);
+
+    static constexpr Duration longest_step = std::chrono::seconds(1);
+
+    Instant looked_ = never;
+    std::uint64_t switches_ = 0;
+    Duration age_{0}, stall_{0};
+};
+
 class CheckDeadline {
 public:
-    // A round of the readiness checks may begin 10 s after the last one, and wait 32 s for logins and a trial start.
-    static constexpr Duration timeout = std::chrono::seconds(45);
-
-    // Call it with every heartbeat. Up to `excused_until`, no check was expected.
-    void update(Instant now, Instant excused_until) {
-        if (now - now_ > shortest_pause)
+    // Call it with every heartbeat.
+    void update(Instant now, bool is_excused) {
+        if (is_excused || now - now_ > shortest_pause)
             expected_since_ = now;
-        expected_since_ = std::max(expected_since_, excused_until);
         now_ = now;
     }
 
-    // `current_at` is the last time at which the check was up to date.
-    bool is_missed(Instant current_at) const { return now_ - std::max(current_at, expected_since_) > timeout; }
+    // `advanced_at` is when the manager worker has last vouched for the check, or zero if it has found it late.
+    bool is_missed(Instant advanced_at) const { return now_ - std::max(advanced_at, expected_since_) > timeout; }
 
 private:
+    static constexpr Duration timeout = std::chrono::seconds(12);
     static constexpr Duration shortest_pause = std::chrono::seconds(5);
 
     Instant now_{};

@@ -58,9 +58,8 @@ void Prober::update(const Status &status, bool stopping) {
     flushes_.observe(flush != 0 ? std::optional(flush) : std::nullopt, now);
     readiness_.update(status, now);
     const bool is_closed = stopping || (RecoveryInProgress() && !HotStandbyActive());
-    // The status already shows a closed server and a fenced primary, and the manager worker reports a lack of slots.
-    const bool is_excused = is_closed || (!RecoveryInProgress() && !lease_holds());
-    deadline_.update(now, is_excused ? now : instant_in(&shared->no_worker_slot_ns));
+    // The status already shows a closed server and a fenced primary.
+    deadline_.update(now, is_closed || (!RecoveryInProgress() && !lease_holds()));
     if (is_closed) {
         files_.reset();
         postmaster_.reset();
@@ -155,11 +154,11 @@ Probes Prober::results(bool standby) const {
         probes.findings.push_back(
             {Defect::logins_fail, "cannot apply the cluster's login rules: check the server log"});
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
-    if (deadline_.is_missed(readiness_.checked_at()))
+    if (deadline_.is_missed(instant_in(&shared->readiness_advanced_ns)))
         probes.findings.push_back({Defect::not_checked, "is late with its readiness checks: a worker fails or hangs"});
-    if (deadline_.is_missed(instant_in(&shared->schema_current_ns)))
+    if (deadline_.is_missed(instant_in(&shared->schema_advanced_ns)))
         probes.findings.push_back(
-            {Defect::not_checked, "is late with its schema check: the pg_ha scanner fails, or waits for a lock"});
+            {Defect::not_checked, "is late with its schema check: the pg_ha scanner fails, hangs or waits"});
     probes.flush_time = flushes_.finished();
     probes.ignored = ignored_defects();
     probes.keeps_slots = guc_refuse_slot_loss && !outside_board().own().logical_slots.at_risk.empty();

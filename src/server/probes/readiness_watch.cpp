@@ -49,7 +49,7 @@ std::string expired_certificate(const HealthTable &health) {
 void ReadinessWatch::update(const Status &status, Instant now) {
     if (ReadinessReport fresh; shared->readiness.version() % 2 == 0 && shared->readiness.read(&fresh) != 0)
         report_ = fresh;
-    if (now - checked_at() > report_lifetime)
+    if (now - Instant{std::chrono::nanoseconds(report_.taken_ns)} > report_lifetime)
         report_ = {};
     findings_.clear();
     for (int i = 0; i < report_.count; i++)

@@ -19,7 +19,6 @@ public:
 
     const std::vector<Finding> &findings() const { return findings_; }
     const SharedReadiness &for_peers() const { return for_peers_; }
-    Instant checked_at() const { return Instant{std::chrono::nanoseconds(report_.taken_ns)}; }
     unsigned missing_slots() const { return missing_slots_; }
 
 private:

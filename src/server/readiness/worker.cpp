@@ -11,6 +11,7 @@
 #include "wraparound.hpp"
 
 #include "config/server.hpp"
+#include "probes/check_worker.hpp"
 #include "shared/compat.hpp"
 #include "shared/workers.hpp"
 
@@ -37,7 +38,7 @@ namespace {
 constexpr long scheduler_tick_ms = 500;
 constexpr uint64 usual_interval_ns = 10 * config::second_ns;
 
-// After a start, a reload or a finding. A failover causes reloads, and is over before this time has passed.
+// After a start, a reload, a finding or a first failure. A failover causes reloads, and is over by then.
 constexpr uint64 short_interval_ns = 3 * config::second_ns;
 
 // How long checks may be missing before that is a defect. Parallel queries usually end by themselves.
@@ -78,7 +79,6 @@ void report_missing_checks(const char *reason) {
 
 void note_missing_slot(uint64 since_ns, uint64 now) {
     static uint64 parallel_seen_ns = 0;
-    pg_atomic_write_u64(&shared->no_worker_slot_ns, now);
     if (has_parallel_worker())
         parallel_seen_ns = now;
     if (now - since_ns > (parallel_seen_ns >= since_ns ? transient_timeout_ns : slot_timeout_ns))
@@ -123,13 +123,22 @@ long schedule_checks() {
     static uint64 launched_ns = 0;
     static uint64 no_slot_since_ns = UINT64_MAX;
     static TimestampTz reloaded_at = 0;
+    static int failures = 0;
+    static CheckProgress progress;
     if (!shared->fence.is_armed())
         return scheduler_tick_ms;
     if (collect_worker(&handle)) {
         const ReadinessReport report = newest_report();
-        const bool has_finding = report.taken_ns >= launched_ns && report.suspected != 0;
-        due_ns = launched_ns + (has_finding ? short_interval_ns : usual_interval_ns);
+        failures = report.taken_ns >= launched_ns ? 0 : failures + 1;
+        const bool needs_confirmation = failures == 0 ? report.suspected != 0 : failures == 1;
+        due_ns = launched_ns + (needs_confirmation ? short_interval_ns : usual_interval_ns);
+        progress = {};
     }
+    pid_t pid = 0;
+    if (handle != nullptr)
+        (void)GetBackgroundWorkerPid(handle, &pid);
+    const bool is_late = (handle != nullptr && check_hangs(progress, pid)) || failures > 1;
+    pg_atomic_write_u64(&shared->readiness_advanced_ns, is_late ? 0 : boot_now_ns());
     if (handle != nullptr)
         return scheduler_tick_ms;
     const uint64 now = boot_now_ns();

@@ -201,6 +201,7 @@ struct ScannerJob {
     bool is_trial;
     pg_atomic_uint32 pid;         // 0: no scanner runs
     volatile bool reads_catalogs; // it may hold a snapshot, a lock or a buffer pin
+    volatile bool is_interrupted; // the node worker has ended it for the sake of WAL replay
     uint64 cpu_ns;                // 0: it has not finished
 
     // What a scan has found, or what a trial shall try (probes/requirements.hpp).
@@ -433,13 +434,13 @@ struct Shared {
     Versioned<SchemaReport> schema;
     // A trial must start after this time (BOOTTIME). Writer: node worker. Reader: manager worker.
     pg_atomic_uint64 trial_wanted_ns;
-    // The scans and trials that were due before this time (BOOTTIME) are done. Writer: manager worker. Reader: node worker.
-    pg_atomic_uint64 schema_current_ns;
+    // When the schema check was last idle or advancing (BOOTTIME); 0: it is late. Writer: manager worker. Reader: node worker.
+    pg_atomic_uint64 schema_advanced_ns;
 
     // -- readiness.  Writer: the readiness worker, or the manager worker while there is none.  Reader: node worker.
     Versioned<ReadinessReport> readiness;
-    // When the readiness worker has last found no worker slot (BOOTTIME). Writer: manager worker. Reader: node worker.
-    pg_atomic_uint64 no_worker_slot_ns;
+    // As schema_advanced_ns.
+    pg_atomic_uint64 readiness_advanced_ns;
     // When a router with the router key has last got this member's status (BOOTTIME); 0: never.  Writers: status streams.
     pg_atomic_uint64 router_seen_ns;
     // 1: the primary acknowledges commits that do not wait for the write quorum.  Writer: node worker.

@@ -8,16 +8,39 @@ namespace {
 
 Instant uptime_second(int second) { return Instant{std::chrono::seconds(second)}; }
 
-void beat_through(CheckDeadline &deadline, int first, int last, int excused_until = 0) {
+void beat_through(CheckDeadline &deadline, int first, int last, bool is_excused = false) {
     for (int second = first; second <= last; second++)
-        deadline.update(uptime_second(second), uptime_second(excused_until));
+        deadline.update(uptime_second(second), is_excused);
 }
 
-TEST(CheckDeadline, IsMissedOnlyByACheckWithoutARecentResult) {
+// The first second in which a worker with this activity hangs. It has a context switch every `pace` seconds.
+int seconds_until_hang(Activity activity, int pace, bool waits_for_catalog = false) {
+    CheckProgress progress;
+    int second = 0;
+    while (!progress.hangs(ProcessState{activity, 1U + second / pace}, waits_for_catalog, uptime_second(second)))
+        second++;
+    return second;
+}
+
+TEST(CheckProgress, AWorkerHangsSoonOnlyIfItDoesNotAdvance) {
+    EXPECT_EQ(seconds_until_hang(Activity::blocked, 100), 3);
+    EXPECT_EQ(seconds_until_hang(Activity::idle, 1, true), 3) << "signals wake a worker that waits for a lock";
+    EXPECT_EQ(seconds_until_hang(Activity::blocked, 2), 46) << "it reads from a slow disk";
+    EXPECT_EQ(seconds_until_hang(Activity::runnable, 100), 46) << "it waits for a CPU";
+    EXPECT_EQ(seconds_until_hang(Activity::idle, 100), 46) << "it waits for a child";
+}
+
+TEST(CheckProgress, APauseOfTheHostIsNoHang) {
+    CheckProgress progress;
+    for (const int second : {1000, 2000})
+        EXPECT_FALSE(progress.hangs(ProcessState{Activity::blocked, 1}, false, uptime_second(second)));
+}
+
+TEST(CheckDeadline, IsMissedOnlyByACheckThatHasNotAdvancedRecently) {
     CheckDeadline deadline;
-    beat_through(deadline, 1000, 1045);
+    beat_through(deadline, 1000, 1012);
     EXPECT_FALSE(deadline.is_missed(Instant{})) << "the server has just started";
-    beat_through(deadline, 1046, 1046);
+    beat_through(deadline, 1013, 1013);
     EXPECT_TRUE(deadline.is_missed(Instant{}));
     EXPECT_FALSE(deadline.is_missed(uptime_second(1001)));
 }
@@ -25,11 +48,12 @@ TEST(CheckDeadline, IsMissedOnlyByACheckWithoutARecentResult) {
 TEST(CheckDeadline, BeginsAgainAfterAPauseOfTheHostOrAnExcuse) {
     CheckDeadline deadline;
     beat_through(deadline, 1000, 1010);
-    beat_through(deadline, 2000, 2045);
+    beat_through(deadline, 2000, 2012);
     EXPECT_FALSE(deadline.is_missed(uptime_second(1010)));
-    beat_through(deadline, 2046, 2090, 2045);
+    beat_through(deadline, 2013, 2045, true);
+    beat_through(deadline, 2046, 2057);
     EXPECT_FALSE(deadline.is_missed(uptime_second(1010)));
-    beat_through(deadline, 2091, 2091);
+    beat_through(deadline, 2058, 2058);
     EXPECT_TRUE(deadline.is_missed(uptime_second(1010)));
 }
 
