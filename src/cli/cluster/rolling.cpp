@@ -7,7 +7,7 @@
 namespace pg_ha::cli {
 
 std::string obstacle_in(const View &view) {
-    if (const Health health = judge(view); !health.obstacles.empty())
+    if (const Health health = judge_columns(view); !health.obstacles.empty())
         return health.obstacles.front();
     for (std::size_t row = 0; row < view.members.rows(); row++)
         if (view.cluster.is_true(0, "synchronous") && view.members.text(row, "kind") != "witness" &&

@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <ctime>
 #include <iostream>
+#include <ranges>
 #include <set>
 #include <unistd.h>
 
@@ -107,7 +108,7 @@ std::string format_summary(const View &view, const Health &health) {
     const Answer &c = view.cluster;
     std::string text = std::string(word_for(health.status)) + ": ";
     if (health.status != exit_no_primary)
-        text += "primary " + elected_as(view.members, "primary") + ", ";
+        text += "primary " + c.text(0, "primary_name") + ", ";
     text += "term " + c.text(0, "term") + ", " + counted(c.text(0, "voters"), "voter") + ", " + counted(c.text(0, "members"), "member");
     if (const auto sync_set = c.get(0, "sync_set"))
         text += ", write quorum " + c.text(0, "write_quorum") + " of " + *sync_set;
@@ -156,9 +157,8 @@ std::string format_details(const Answer &members) {
 
 View look_at_one(Session &session, const std::string &schema) {
     View view;
-    view.cluster = session.ask("SELECT * FROM " + schema + "ha_cluster");
+    view.cluster = session.ask("SELECT *, pg_catalog.row_to_json(c) AS json FROM " + schema + "ha_cluster c");
     view.members = session.ask("SELECT * FROM " + schema + "ha_members ORDER BY name");
-    view.cluster_json = session.value("SELECT pg_catalog.row_to_json(c) FROM " + schema + "ha_cluster c");
     view.members_json = session.value("SELECT coalesce(pg_catalog.json_agg(m), '[]') FROM " + schema + "ha_members m");
     const std::string troubles = "FROM " + schema + "ha_health h WHERE problem IS NOT NULL";
     if (auto found = session.try_ask("SELECT \"check\", problem, hint " + troubles)) {
@@ -294,15 +294,13 @@ int run_watch(const StatusOptions &options) {
     }
 }
 
-// The rules of judge() then only say what forbids a restart. They see a loss of the primary since the verdict, too.
-void take_verdict_of_server(const View &view, Health &health) {
-    if (health.status == exit_no_primary)
-        return;
-    const Json cluster = json_from_server(view.cluster_json);
-    health.problems = cluster.at("problems").get<std::vector<std::string>>();
+Health verdict_of_server(const Answer &cluster) {
+    Health health{.status = exit_no_primary};
+    health.problems = json_from_server(cluster.text(0, "json")).at("problems").get<std::vector<std::string>>();
     for (const ExitStatus status : {exit_done, exit_failed, exit_no_primary})
-        if (cluster.at("health") == word_for(status))
+        if (cluster.text(0, "health") == word_for(status))
             health.status = status;
+    return health;
 }
 
 void declare_status(CommandLine &line, StatusOptions &options, std::string &conninfo) {
@@ -312,7 +310,7 @@ void declare_status(CommandLine &line, StatusOptions &options, std::string &conn
 
 } // namespace
 
-Health judge(const View &view) {
+Health judge_columns(const View &view) {
     Health health;
     const auto degraded = [&health](const std::string &problem, bool is_obstacle = true) {
         if (is_obstacle)
@@ -325,8 +323,6 @@ Health judge(const View &view) {
         health.obstacles.push_back(problem);
         health.status = exit_no_primary;
     };
-    for (const UnfinishedCommand &command : view.unfinished)
-        degraded(command.text + ". " + command.hint);
     const Answer &cluster = view.cluster, &members = view.members;
     for (std::size_t row = 0; row < members.rows(); row++) {
         const std::string name = members.text(row, "name"), liveness = members.text(row, "liveness");
@@ -356,13 +352,23 @@ Health judge(const View &view) {
         headless(view.asked + " cannot reach a majority of the voters");
     if (cluster.get(0, "lease_left") == "00:00:00")
         headless("the primary's lease has expired: it cannot acknowledge commits");
-    if (!cluster.is_true(0, "failover_possible")) {
-        // The server's reason advises a resume, a promotion or a start, which would disturb the unfinished command.
-        const std::string why = view.unfinished.empty() ? cluster.text(0, "failover_reason") : "finish that command first";
+    if (const std::string why = cluster.text(0, "failover_reason"); !cluster.is_true(0, "failover_possible"))
         degraded("a failover is not possible" + (why.empty() ? "" : ": " + why));
-    }
-    if (cluster.get(0, "health") && view.unfinished.empty()) // a server of 1.6 has no verdict
-        take_verdict_of_server(view, health);
+    return health;
+}
+
+Health judge(const View &view) {
+    Health health = view.cluster.get(0, "health") ? verdict_of_server(view.cluster) : judge_columns(view);
+    if (view.unfinished.empty())
+        return health;
+    // The server's reason advises a resume, a promotion or a start, which would disturb the unfinished command.
+    const std::string advice = view.cluster.text(0, "failover_reason");
+    for (std::string &problem : health.problems)
+        if (!advice.empty() && problem.ends_with(advice))
+            problem = "a failover is not possible: finish that command first";
+    for (const UnfinishedCommand &command : view.unfinished | std::views::reverse)
+        health.problems.insert(health.problems.begin(), command.text + ". " + command.hint);
+    health.status = std::max(health.status, exit_failed);
     return health;
 }
 
@@ -408,7 +414,7 @@ std::string format_json(const View &view, const Health &health) {
     return json_line({{"health", word_for(health.status)},
                       {"asked", view.asked},
                       {"problems", health.problems},
-                      {"cluster", json_from_server(view.cluster_json)},
+                      {"cluster", json_from_server(view.cluster.text(0, "json"))},
                       {"members", json_from_server(view.members_json)},
                       {"troubles", json_from_server(view.troubles_json, Json::array())},
                       {"other_troubles", others},

@@ -29,26 +29,32 @@ struct Trouble {
 };
 
 struct View {
-    Answer cluster{{}, {}};              // one row of ha_cluster
+    Answer cluster{{}, {}};              // one row of ha_cluster, and the same as `json`
     Answer members{{}, {}};              // rows of ha_members
     Answer troubles{{}, {}};             // rows of ha_health with a problem: of the member that was asked
     Answer last_failover{{}, {}};        // at most one row of ha_failovers
     std::vector<Trouble> other_troubles; // of the other members; only status and watch query them
     Verdicts verdicts;
     BackupSummary backups, second_backups;
-    std::string cluster_json, members_json, troubles_json;
+    std::string members_json, troubles_json;
     std::string asked;                         // name of the member
     std::vector<UnfinishedCommand> unfinished; // on this host; only status and watch look for them
 };
 
 struct Health {
     ExitStatus status = exit_done; // exit_done, exit_failed (degraded) or exit_no_primary
-    std::vector<std::string> problems;
+    std::vector<std::string> problems{};
 
-    // Those that forbid a restart or a switchover.  A restart may be the fix for the others.
-    std::vector<std::string> obstacles;
+    // Only from judge_columns(): those that forbid a restart or a switchover.  A restart may be the fix for the others.
+    std::vector<std::string> obstacles{};
 };
+
+// The server's verdict, and the commands that are unfinished on this host.
 Health judge(const View &view);
+
+// Finds the obstacles, and stands in for the verdict where a server of release 1.6 has none.
+Health judge_columns(const View &view);
+
 const char *word_for(ExitStatus health);                 // "healthy"
 bool only_reads(const Answer &members, std::size_t row); // pg_ha.voter is off there
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "verdicts.hpp"
 
+#include "core/defect_words.hpp"
 #include "core/fitness.hpp"
 #include "net/addresses.hpp"
 #include "cli/output/table.hpp"
@@ -64,14 +65,6 @@ constexpr DefectHint defect_hints[] = {
                     "--rolling\". If the schema check is full, drop objects that fail. Otherwise its log says why."},
 };
 
-std::string consequence_of(const Answer &rows, std::size_t row) {
-    const bool serves = rows.is_true(row, "can_serve");
-    const bool is_standby = rows.get(row, "promotion_time").has_value();
-    if (is_standby && !rows.is_true(row, "can_be_promoted"))
-        return serves ? "; it is unfit for promotion" : "; it cannot serve clients and is unfit for promotion";
-    return serves ? "" : "; it cannot serve clients";
-}
-
 } // namespace
 
 Verdicts read_verdicts(Session &session, const std::string &schema) {
@@ -98,8 +91,9 @@ std::vector<DefectiveMember> defective_members(const Verdicts &verdicts) {
         const std::string codes = own != verdicts.own_codes.end() ? own->second : rows.text(row, "codes");
         if (codes.empty())
             continue;
-        std::string text = rows.get(row, "detail").value_or("has a defect");
-        text.append(" (").append(codes).append(")").append(consequence_of(rows, row));
+        const bool is_unfit = rows.get(row, "promotion_time") && !rows.is_true(row, "can_be_promoted");
+        const std::string text = defects_in_words(rows.get(row, "detail").value_or("has a defect"), codes,
+                                                  rows.is_true(row, "can_serve"), is_unfit);
         members.push_back({rows.text(row, "name"), split_list(codes), text});
     }
     return members;

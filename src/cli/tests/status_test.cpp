@@ -192,3 +192,15 @@ TEST(Status, GivesNoAdviceThatDisturbsAnUnfinishedCommand) {
     for (const char *advice : {"ha_resume()", "Start the missing voters"})
         EXPECT_EQ(shown(view).find(advice), std::string::npos) << advice;
 }
+
+TEST(Status, ShowsTheVerdictOfTheServer) {
+    using Problems = std::vector<std::string>;
+    View view = healthy();
+    view.cluster = Answer({"health", "failover_reason", "json"},
+                          {{"degraded", "run SELECT ha_resume()",
+                            R"j({"problems": ["db1 accepts no writes", "a failover is not possible: run SELECT ha_resume()"]})j"}});
+    EXPECT_EQ(judge(view).status, exit_failed) << "although the other columns show no quorum";
+    view.unfinished = {{"the upgrade is unfinished", "Repeat it."}};
+    EXPECT_EQ(judge(view).problems, (Problems{"the upgrade is unfinished. Repeat it.", "db1 accepts no writes",
+                                              "a failover is not possible: finish that command first"}));
+}

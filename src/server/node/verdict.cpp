@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "verdict.hpp"
 
+#include "core/defect_words.hpp"
 #include "core/short_text.hpp"
 #include "os/strings.hpp"
 #include "probes/ignored_checks.hpp"
@@ -23,14 +24,6 @@ using Phrases = std::vector<std::string>;
 
 bool has_code(const MemberRow &row, const char *code) {
     return std::ranges::count(os::split(row.reason_codes, ','), code) > 0;
-}
-
-std::string defects_in_words(const MemberRow &row) {
-    std::string text = std::string(row.defect_detail) + " (" + row.defects + ")";
-    if (row.in_recovery && !row.can_be_promoted)
-        return text +
-               (row.can_serve ? "; it is unfit for promotion" : "; it cannot serve clients and is unfit for promotion");
-    return text + (row.can_serve ? "" : "; it cannot serve clients");
 }
 
 // Each phrase has the member as its subject.
@@ -60,7 +53,8 @@ Phrases problems_of(const MemberStatus &member, const MemberRow &row, const Outs
     if (has_code(row, "slots_at_risk"))
         problems.push_back("has replication slots that a failover may lose: " + said.logical_slots.at_risk);
     if (row.defects[0] != '\0')
-        problems.push_back(defects_in_words(row));
+        problems.push_back(
+            defects_in_words(row.defect_detail, row.defects, row.can_serve, row.in_recovery && !row.can_be_promoted));
     return problems;
 }
 
@@ -127,7 +121,7 @@ void fill_health(const Status &status, Snapshot *out) {
     Phrases of_cluster = why_no_primary(*out, primary);
     const bool has_primary = of_cluster.empty();
     if (!out->failover_possible)
-        of_cluster.push_back("a failover is not possible: " + status.failover_reason);
+        of_cluster.push_back(std::string("a failover is not possible: ") + out->failover_reason);
 
     const auto confirming = std::count_if(out->members, out->members + out->member_count, [](const MemberRow &row) {
         return !row.is_primary && row.streaming && !row.is_stalled && row.has_liveness("alive");
