@@ -32,8 +32,13 @@ PgHaCluster::write_file("$ENV{PG_HA_TMP}/events.log", <<'END');
 1 paris promise 1
 2 london visits received 100
 3 paris received 100
+4 paris named london
+4 rome unnamed london
 9 london visits unsent 200
 10 paris promise 0
+16 paris unnamed london
+16 rome unnamed london
+16 rome unnamed paris
 21 paris term 2
 21 paris visits later 150
 22 paris route 200
@@ -47,11 +52,12 @@ is(join(' ', $events->owed_rows(PgHaGrayPlan::parse("fault=firewall,mode=$_"))),
     for sort keys %owed;
 my %seen = (serving => 'london', is_down => 1, unrouted => ($events->unrouted(0, 'london'))[0], must_serve => 1,
     promising => [ $events->promising(0) ], has_election => $events->has_election, stalled => 4,
-    primaries => [ $events->primaries ], job_unfinished => 1);
+    primaries => [ $events->primaries ], job_unfinished => 1, unnamed => [ $events->unnamed(0, 15, 'london') ]);
+is("@{ $seen{unnamed} }", 'rome:london', 'the member that has not named the fault in time');
 is("@{ $seen{primaries} }", 'paris rome paris', 'the order of the primaries');
 my $judge = judge_of('fault=stalled_wal');
 is(codes(map { $judge->$_(\%seen) } qw(check_rows check_role check_status check_repetition)),
-    'false_promise job_unfinished needless_failover no_recovery primary_not_routed repeated_failover',
+    'false_promise job_unfinished needless_failover no_recovery primary_not_routed repeated_failover unnamed_fault',
     'the other checks report what the events show');
 
 # -- real servers

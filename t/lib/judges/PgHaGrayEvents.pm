@@ -8,6 +8,7 @@
 #     job              the job has finished on this member, in the attempt with this number
 #     route            the HTTP status of /primary
 #     promise, term    failover_possible as 0 or 1, and the term
+#     named, unnamed   the status of this member shows a problem of the member in VALUE, or none
 package PgHaGrayEvents;
 
 use strict;
@@ -73,6 +74,15 @@ sub promising {
     my %answers;
     push @{ $answers{ $_->{member} } }, $_->{value} for $self->since($from, 'promise');
     return grep { all { $_ } @{ $answers{$_} } } sort keys %answers;
+}
+
+# As "VIEWER:FAULTY", the members that have shown no problem of a faulty one since `from`, even at `until` or later.
+sub unnamed {
+    my ($self, $from, $until, @faulty) = @_;
+    my %is_faulty = map { $_ => 1 } @faulty;
+    my %is_named = map { ("$_->{member}:$_->{value}" => 1) } grep { $_->{time} < $until } $self->since($from, 'named');
+    my @late = grep { $is_faulty{ $_->{value} } } $self->since($until, 'unnamed');
+    return grep { !$is_named{$_} } uniq sort map { "$_->{member}:$_->{value}" } @late;
 }
 
 sub has_election { return uniq(map { $_->{value} } $_[0]->since(0, 'term')) > 1; }

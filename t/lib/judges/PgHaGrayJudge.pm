@@ -18,6 +18,8 @@
 #     flawed_successor       The answers stay the same if a flawless standby could have taken over.
 #     primary_not_routed     A primary that serves new clients fails /primary for at most 5 s.
 #     false_promise          failover_possible does not stay true through an outage.
+#     unnamed_fault          Each member that answers names a problem of the faulty one within 15 s. A stall and a disk
+#                            that is only slow need not be named.
 #     no_recovery            A member serves within a minute after the repair of the fault.
 #     harness_error          The case and its controls run to their end. A trial that fails must never count as a pass.
 #
@@ -47,7 +49,8 @@ my $slowest_kill = 15;    # seconds; where kill -9 causes a longer outage, no fa
 my $longest_stall = 5;
 
 # Takes the `case`, and optionally the `lease`. The downtime may exceed that of kill -9 by `detection` seconds, and that
-# without verdicts by `switchover` seconds. These options are for negative controls:
+# without verdicts by `switchover` seconds. The status must name the fault within the sum of both. These options are
+# for negative controls:
 #
 #     changes        settings that apply from just before the fault
 #     first_standby  a line for that server's postgresql.conf
@@ -162,6 +165,7 @@ sub check_status {
         if $seen->{unrouted} > $self->{switchover};
     $found{false_promise} = "failover_possible stays true on @{ $seen->{promising} }"
         if $seen->{is_down} && @{ $seen->{promising} };
+    $found{unnamed_fault} = "no problem is shown: @{ $seen->{unnamed} }" if @{ $seen->{unnamed} // [] };
     return %found;
 }
 
@@ -183,7 +187,8 @@ sub judge {
     $self->{skipped} = $self->unavailable;
     return $self if $self->{skipped};
     eval {
-        $self->{seen} = $self->trial('fault', counts_rows => 1, limit => $self->{detection} + $slowest_kill);
+        $self->{seen} = $self->trial('fault', counts_rows => 1, limit => $self->{detection} + $slowest_kill,
+            naming => $self->{detection} + $self->{switchover});
         %findings = (%findings, $self->$_($self->{seen}))
             for qw(check_rows check_status check_role check_repetition check_answers),
             qw(compare_with_kill compare_without_verdicts);

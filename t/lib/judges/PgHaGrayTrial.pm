@@ -63,6 +63,8 @@ sub sample_status {
     my (undef, $metrics) = PgHaHttp::ask($cluster, $name, '/metrics');
     $events->add($name, 'promise', $metrics =~ /^pg_ha_failover_possible\b.* 1$/m ? 1 : 0);
     $events->add($name, 'term', $1) if $metrics =~ /^pg_ha_term\b.* ([1-9]\d*)$/m;
+    my %has_problem = $metrics =~ /^pg_ha_member_problem\{.*member="(\w+)".* (\d)$/mg;
+    $events->add($name, $has_problem{$_} ? 'named' : 'unnamed', $_) for sort keys %has_problem;
     return;
 }
 
@@ -162,6 +164,14 @@ sub observe {
         primaries => [ $events->primaries ], promising => [ $events->promising(time - $self->{limit} / 2) ]);
 }
 
+# Waits until all members that answer have named the fault, or until the time of `naming` has passed.
+sub await_naming {
+    my ($self, $began, @faulty) = @_;
+    my ($events, $end) = ($self->{events}, $began + $self->{naming});
+    sleep 0.25 while time < $end + $client_timeout && $events->refresh->unnamed($began, time - 2, @faulty);
+    return (unnamed => [ $events->refresh->unnamed($began, $end, @faulty) ]);
+}
+
 # Compares the rows on the member that serves. Returns nothing if none does within a minute.
 sub count_rows {
     my ($self) = @_;
@@ -212,6 +222,8 @@ sub run {
         $result{stalled} = time - $before;
     }
     %result = (%result, $self->observe($began));
+    %result = (%result, $self->await_naming($began, @faulty))
+        if $self->{naming} && !$fault->{seconds} && !$fault->{needs_load};
 
     if ($self->{counts_rows} && (!$result{is_down} || $fault->{repair})) {
         $fault->{repair}->($cluster, $_) for $result{is_down} && !$fault->{seconds} ? @faulty : ();
