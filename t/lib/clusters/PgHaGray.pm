@@ -12,7 +12,7 @@
 # A server has three ext4 file systems: 'data' (the data directory), 'wal' (pg_wal) and 'space' (mounted at
 # tablespace_location). Its state directory and its log are on none of them. Create a tablespace after start_all.
 # The option `witness` names a node that gets no disks. `shared_software` saves the copies that hide_file() needs.
-# With `one_disk`, pg_wal stays on the data disk. With `xfs`, that disk has XFS.
+# With `one_disk`, pg_wal stays on the data disk. With `xfs`, that disk has XFS. `data_mb` is its size.
 package PgHaGray;
 
 use strict;
@@ -87,7 +87,8 @@ sub add_variable { return push @{ $_[0]{environment}{ $_[1] } }, "$_[2]=$_[3]"; 
 sub make_disk {
     my ($self, $name, $disk) = @_;
     my $type = $self->{given}{xfs} && $disk eq 'data' ? 'xfs' : 'ext4';
-    my @arguments = ($self->disk($name, $disk), $self->image($name, $disk), $disk_mb{$disk}, $type);
+    my $size = $self->{given}{"${disk}_mb"} // $disk_mb{$disk};
+    my @arguments = ($self->disk($name, $disk), $self->image($name, $disk), $size, $type);
     return $self->{root}->must_run(qw(sh -ec), <<'END', @arguments);
 truncate -s "$2M" "$1"
 mkdir "$0"
