@@ -40,6 +40,10 @@ bool Group::has_abandoned(const routing::ConnectionId &id) const {
            });
 }
 
+bool Pool::has_waiters() const {
+    return std::ranges::any_of(groups, [](const auto &entry) { return entry.second->has_waiters(); });
+}
+
 routing::PoolFigures Pool::figures(Instant now) const {
     routing::PoolFigures sum{.size = static_cast<std::uint32_t>(size),
                              .waits = waits,
@@ -65,7 +69,7 @@ routing::PoolFigures Pool::figures(Instant now) const {
 const PooledBackend *Pool::reporter() const {
     const auto rank = [](const PooledBackend &backend) { return std::pair(backend.can_be_lent(), backend.opened); };
     const PooledBackend *best = nullptr;
-    for (const auto &[key, group] : groups)
+    for (const Group *group : holders)
         for (const PooledBackend &each : group->backends)
             if (each.admitted.pid != 0 && each.state < BackendState::exiting &&
                 (best == nullptr || rank(each) > rank(*best)))
@@ -81,11 +85,12 @@ void ServerPools::take_limits(const PoolName &name, Pool &pool) const {
 }
 
 std::shared_ptr<Group> ServerPools::group(const PoolName &name, const Digest &sharing_key, bool read_only) {
-    Pool &pool = pools_[name];
+    auto &[stored_name, pool] = *pools_.try_emplace(name).first;
     std::shared_ptr<Group> &found = pool.groups[{sharing_key, read_only}];
     if (!found) {
+        pool.name = &stored_name;
         take_limits(name, pool);
-        found = std::make_shared<Group>(Group{*this, pool, read_only});
+        found = std::make_shared<Group>(Group{*this, pool, read_only, ++groups_made_});
         found->self = found;
     }
     found->had_clients_at = context_.now();
@@ -97,7 +102,7 @@ bool ServerPools::can_make_room(const PoolName &name) const {
         return each.state == BackendState::exiting || (each.can_be_lent() && !each.irreplaceable_since);
     };
     const auto found = pools_.find(name);
-    return found != pools_.end() && std::ranges::any_of(groups_of(&found->second), [&](const Group *group) {
+    return found != pools_.end() && std::ranges::any_of(found->second.holders, [&](const Group *group) {
                return std::ranges::any_of(group->backends, can_close);
            });
 }
@@ -113,7 +118,23 @@ PooledBackend &ServerPools::add(Group &group, std::uint64_t client) {
         group.backends.emplace_back(PooledBackend{&group, BackendState::login, context_.now(), context_.now(), client});
     backend.place = std::prev(group.backends.end());
     count(backend, 1);
+    note_backends(group);
     return backend;
+}
+
+// Each change of a group's list of backends ends with this.
+void ServerPools::note_backends(Group &group) {
+    if (&group.pool == &no_pool_)
+        return;
+    if (group.backends.empty()) {
+        std::erase(holders_, &group);
+        std::erase(group.pool.holders, &group);
+        group.yields = false;
+    } else if (!std::ranges::contains(group.pool.holders, &group)) {
+        holders_.push_back(&group);
+        group.pool.holders.push_back(&group);
+    }
+    update_turn(group);
 }
 
 // Each change of a backend's group, state or exemption stands between a step of -1 and a step of 1.
@@ -166,9 +187,10 @@ void ServerPools::finish_login(PooledBackend &backend, Group &group) {
     connections_max_ = backend.admitted.connections_max;
     count(backend, -1);
     group.backends.splice(group.backends.end(), backend.group->backends, backend.place);
-    backend.group = &group;
+    note_backends(*std::exchange(backend.group, &group));
     backend.state = BackendState::active;
     count(backend, 1);
+    note_backends(group);
     group.has_refused_password = false;
     group.logged_in_at = context_.now();
     ask_for_growth();
@@ -187,7 +209,7 @@ void ServerPools::give_back(PooledBackend &backend) {
     const bool is_surplus = group.pool.shared > group.pool.size + (group.has_waiters() ? context_.limits.reserve : 0);
     if (!backend.irreplaceable_since && (is_surplus || backends_ > backends_max())) {
         // An idle backend of another group closes instead, if this group has no other.
-        if (group.shared > 1 || !take_from_others(group, groups_of(is_surplus ? &group.pool : nullptr)))
+        if (group.shared > 1 || !take_from_others(group, is_surplus ? group.pool.holders : holders_))
             return close_if_replaceable(backend);
     }
     if (group.asks_server)
@@ -241,19 +263,18 @@ void ServerPools::remove(PooledBackend &backend) {
     set_state(backend, BackendState::exiting);
     count(backend, -1);
     group.backends.erase(backend.place);
+    note_backends(group);
     if (&group != unpooled_.get())
         ask_for_growth();
 }
 
 void ServerPools::retire(const std::function<bool(const PoolName &, const PooledBackend &)> &is_affected) {
     std::vector<PooledBackend *> idle;
-    for (auto &[name, pool] : pools_) {
-        for (Group *group : groups_of(&pool)) {
-            for (PooledBackend &each : group->backends) {
-                each.is_retired = each.is_retired || is_affected(name, each);
-                if (each.is_retired && each.state == BackendState::idle)
-                    idle.push_back(&each);
-            }
+    for (Group *group : holders_) {
+        for (PooledBackend &each : group->backends) {
+            each.is_retired = each.is_retired || is_affected(*group->pool.name, each);
+            if (each.is_retired && each.state == BackendState::idle)
+                idle.push_back(&each);
         }
     }
     for (PooledBackend *each : idle)
@@ -267,6 +288,8 @@ void ServerPools::wait(Group &group, Waiter &waiter) {
     waiter.group = &group;
     waiter.since = context_.now();
     waiter.place = queue.insert(waiter.has_lost_kept_backend ? queue.begin() : queue.end(), &waiter);
+    if (group.backends.empty())
+        update_turn(group);
     offer(group);
     if (group.shared == 0 || (group.pool.shared < group.pool.size && server_has_room()))
         ask_for_growth();
@@ -283,6 +306,8 @@ void ServerPools::offer(Group &group) {
 void ServerPools::stop_waiting(Waiter &waiter) {
     Group &group = *std::exchange(waiter.group, nullptr);
     (waiter.is_urgent ? group.urgent : group.queue).erase(waiter.place);
+    if (group.backends.empty())
+        update_turn(group);
     group.pool.waits++;
     group.pool.waited += context_.now() - waiter.since;
 }
@@ -352,9 +377,10 @@ void ServerPools::expire(Group &group, const PooledBackend *spared) {
 
 // As on a direct connection, a request outlives its client, unless another client needs its backend's place.
 void ServerPools::watch_exits(Group &group, bool server_answers) {
+    const auto has_waiters = [](const auto &entry) { return entry.second.has_waiters(); };
     const auto place_is_needed = [&](const PooledBackend &backend) {
         return group.pool.is_paused || shortage_.affects(backend.admitted) ||
-               std::ranges::any_of(groups_of(server_has_room() ? &group.pool : nullptr), &Group::has_waiters);
+               (server_has_room() ? group.pool.has_waiters() : std::ranges::any_of(pools_, has_waiters));
     };
     for (auto next = group.backends.begin(); next != group.backends.end();) {
         PooledBackend &each = *next++;
@@ -386,6 +412,7 @@ void ServerPools::tick(Shortage shortage, bool server_answers) {
                 group->had_clients_at = context_.now();
             expire(*group, pool.pinned_clients != 0 ? reporter : nullptr);
             watch_exits(*group, server_answers);
+            update_turn(*group); // a pause may have begun or ended
         }
         std::erase_if(pool.groups, [](const auto &entry) {
             return !entry.second->has_clients() && entry.second->backends.empty() && !entry.second->needs_serving;

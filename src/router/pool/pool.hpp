@@ -15,6 +15,7 @@
 #include "routing/messages.hpp"
 
 #include <algorithm>
+#include <flat_set>
 #include <functional>
 #include <list>
 #include <memory>
@@ -99,11 +100,24 @@ struct Waiter {
     std::list<Waiter *>::iterator place{};
 };
 
+// A group's place in the order of logins. The group with the fewest backends is first, and then the longest wait.
+struct Turn {
+    std::size_t shared;
+    Instant since;
+    std::uint64_t group_number;
+    Group *group;
+    Pool *pool;
+    bool is_ordinary; // the group has no backend, and no right to exceed its pool's size
+
+    auto operator<=>(const Turn &) const = default;
+};
+
 // Each client that uses a group holds a shared pointer to it.
 struct Group {
     ServerPools &server;
     Pool &pool;
     bool is_read_only = false;
+    std::uint64_t number = 0;
     std::weak_ptr<Group> self{};
     std::list<PooledBackend> backends{};
     std::vector<PooledBackend *> idle{}; // the longest idle first
@@ -114,6 +128,7 @@ struct Group {
     Instant holds_back_until{}; // after a refused login of a group without backends
     Instant had_clients_at{};
     Instant logged_in_at{};
+    std::optional<Turn> turn{};
     bool yields = false; // the next backend that returns closes, for another group
     bool needs_serving = false;
 
@@ -132,16 +147,20 @@ struct Group {
 };
 
 struct Pool {
+    const PoolName *name = nullptr;
     std::size_t size = 0;
     std::size_t shared = 0;
     std::size_t kept = 0;
     std::size_t leaving = 0; // no login takes their places before their processes have exited
     bool is_paused = false;
     std::map<std::pair<Digest, bool>, std::shared_ptr<Group>> groups{};
+    std::vector<Group *> holders{}; // the groups that have a backend
+    std::uint64_t exhausted_in = 0; // see ServerPools::grow()
     std::uint64_t waits = 0;
     Instant::duration waited{};
     std::uint32_t pinned_clients = 0; // see routing::PoolFigures
 
+    [[nodiscard]] bool has_waiters() const;
     [[nodiscard]] routing::PoolFigures figures(Instant now) const;
 
     // Returns the backend whose ID the pool's report names, or null. It is the newest one, if possible a shared one.
@@ -222,6 +241,7 @@ private:
     // pool.cpp
     void take_limits(const PoolName &name, Pool &pool) const;
     void count(const PooledBackend &backend, int step);
+    void note_backends(Group &group);
     void set_state(PooledBackend &backend, BackendState state);
     void check(PooledBackend &idle);
     void close_if_replaceable(PooledBackend &idle);
@@ -240,7 +260,7 @@ private:
     [[nodiscard]] std::size_t size_for(const Group &group) const;
     [[nodiscard]] bool pool_has_room(const Group &group) const { return group.pool.shared < size_for(group); }
     [[nodiscard]] bool server_has_room() const { return backends_ < backends_max(); }
-    [[nodiscard]] std::vector<Group *> groups_of(const Pool *pool) const;
+    void update_turn(Group &group);
     bool make_room(Group &needy);
     bool take_from_others(const Group &needy, const std::vector<Group *> &among);
     bool take_irreplaceable(std::vector<Group *> groups);
@@ -257,6 +277,13 @@ private:
     std::size_t backends_ = 0;
     std::size_t kept_ = 0;
     std::size_t leaving_ = 0;
+
+    // Thousands of groups can wait for a few backends, so only tick() visits all groups.
+    std::vector<Group *> holders_;
+    std::flat_set<Turn> turns_;
+    std::uint64_t groups_made_ = 0;
+    std::uint64_t rounds_ = 0;  // of grow()
+    std::uint64_t takings_ = 0; // how often a group has had to close or yield a backend
 
     std::size_t connections_max_ = 0; // 0: not known yet
     Shortage shortage_;

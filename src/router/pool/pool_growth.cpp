@@ -49,6 +49,15 @@ bool awaits_trial_login(const Group &group, Instant now) {
     return now > group.logged_in_at && group.has_backend_to_lend() && std::ranges::any_of(group.backends, is_trial);
 }
 
+bool is_held_back(const Group &group, Instant now) {
+    return now < std::max(group.grows_at, group.holds_back_until) || expects_refusal(group, now) ||
+           awaits_trial_login(group, now);
+}
+
+bool replaces_kept_backend(const Group &group) {
+    return !group.urgent.empty() && group.urgent.front()->has_lost_kept_backend;
+}
+
 auto value_of(const PooledBackend &idle) {
     return std::tuple(idle.group->has_clients(), idle.group->shared == 1, idle.since);
 }
@@ -70,24 +79,25 @@ std::size_t ServerPools::backends_max() const {
 // A kept backend did not count toward the size, so neither does the login that replaces it. All shared backends may be
 // waiting for that client's prepared transaction.
 std::size_t ServerPools::size_for(const Group &group) const {
-    if (!group.urgent.empty() && group.urgent.front()->has_lost_kept_backend)
+    if (replaces_kept_backend(group))
         return SIZE_MAX;
     return group.pool.size + (is_starved(group, context_.now()) ? context_.limits.reserve : 0);
 }
 
-// Null means all pools.
-std::vector<Group *> ServerPools::groups_of(const Pool *pool) const {
-    std::vector<Group *> groups;
-    const auto add_groups = [&groups](const Pool &each) {
-        for (const auto &[key, group] : each.groups)
-            groups.push_back(group.get());
-    };
-    if (pool != nullptr)
-        add_groups(*pool);
-    else
-        for (const auto &[name, each] : pools_)
-            add_groups(each);
-    return groups;
+// The queue of a group with backends changes with each transaction, so only grow() keeps the turn of such a group true.
+void ServerPools::update_turn(Group &group) {
+    std::optional<Turn> turn;
+    if (const Waiter *next = next_to_log_in(group); next != nullptr && &group.pool != &no_pool_) {
+        const bool is_ordinary = group.backends.empty() && !replaces_kept_backend(group);
+        turn = Turn{group.shared, next->since, group.number, &group, &group.pool, is_ordinary};
+    }
+    if (turn == group.turn)
+        return;
+    if (group.turn)
+        turns_.erase(*group.turn);
+    if (turn)
+        turns_.insert(*turn);
+    group.turn = turn;
 }
 
 // Returns true if an idle backend is leaving for it. Otherwise a busy one may close when it returns.
@@ -110,6 +120,7 @@ bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *
         if (const Waiter *next = own == 0 ? next_to_log_in(needy) : nullptr)
             other->yields = other->yields || (has_more && context_.now() - next->since >= spare_after);
     }
+    takings_ += spare != nullptr || largest != nullptr ? 1 : 0;
     if (spare != nullptr)
         close_if_replaceable(*spare);
     else if (largest != nullptr)
@@ -123,33 +134,31 @@ bool ServerPools::take_irreplaceable(std::vector<Group *> groups) {
                   [](const Group *each) { return each->idle.empty() || !each->idle.front()->irreplaceable_since; });
     if (groups.empty())
         return false;
+    takings_++;
     close(*std::ranges::max(groups, {}, [](const Group *each) { return each->backends.size(); })->idle.front());
     return true;
 }
 
 bool ServerPools::make_room(Group &needy) {
-    if (context_.now() < std::max(needy.grows_at, needy.holds_back_until) || expects_refusal(needy, context_.now()))
-        return false;
-    if (awaits_trial_login(needy, context_.now()))
-        return false;
     const auto take_place = [&](const std::vector<Group *> &among) {
         return take_from_others(needy, among) || (is_starved(needy, context_.now()) && take_irreplaceable(among));
     };
     // The clients of this pool would keep the spare places too, so its groups can only exchange their places.
     while (needy.pool.kept >= spare_places() && kept_ + needy.pool.shared >= configured_max())
-        if (kept_ >= configured_max() || !take_place(groups_of(&needy.pool)))
+        if (kept_ >= configured_max() || !take_place(needy.pool.holders))
             return false;
     while (!pool_has_room(needy))
-        if (!take_from_others(needy, groups_of(&needy.pool)))
+        if (!take_from_others(needy, needy.pool.holders))
             return false;
     while (!server_has_room())
-        if (!take_place(groups_of(nullptr)))
+        if (!take_place(holders_))
             return false;
     return needy.pool.shared + needy.pool.leaving < size_for(needy) && backends_ + leaving_ < backends_max();
 }
 
 PooledBackend *ServerPools::begin_login(Group &group, std::uint64_t client) {
-    const bool has_room = &group == unpooled_.get() || (!group.pool.is_paused && make_room(group));
+    const bool has_room = &group == unpooled_.get() ||
+                          (!group.pool.is_paused && !is_held_back(group, context_.now()) && make_room(group));
     return has_room ? &add(group, client) : nullptr;
 }
 
@@ -163,14 +172,14 @@ void ServerPools::note_refused_login(Group &group, const PoolName *name) {
         return;
     const Pool *own = can_make_room(*name) ? &pools_.at(*name) : nullptr;
     const Shortage shortage = shortage_ != Shortage{} ? shortage_ : Shortage{.is_full = own == nullptr};
-    std::vector<Group *> rivals = groups_of(nullptr);
+    std::vector<Group *> rivals = holders_;
     std::erase_if(rivals, [&](const Group *other) {
         return other == &group || other->shared == 0 ||
                (&other->pool != own && !shortage.affects(other->backends.front().admitted));
     });
     for (Group *other : rivals)
         other->holds_back_until = context_.now() + 500ms;
-    if (own == nullptr || !take_from_others(*first_logins_, groups_of(own)))
+    if (own == nullptr || !take_from_others(*first_logins_, own->holders))
         take_from_others(*first_logins_, rivals);
 }
 
@@ -183,22 +192,35 @@ void ServerPools::admit_first_logins() {
         grant(*group.urgent.front(), add(group, group.urgent.front()->client));
 }
 
+// If an ordinary turn gets nothing and takes nothing, its pool is exhausted for this round: the later ordinary turns
+// have waited less, so they have no further rights. The pools without backends are all alike, and count as one.
 void ServerPools::grow() {
     admit_first_logins();
-    std::vector<Group *> needy = groups_of(nullptr);
-    for (Group *group : needy)
+    for (Group *group : holders_) {
         group->yields = group->yields && context_.now() < group->holds_back_until;
-    for (;;) {
-        std::erase_if(needy,
-                      [](const Group *group) { return next_to_log_in(*group) == nullptr || !group->idle.empty(); });
-        if (needy.empty())
-            return;
-        const auto first = std::ranges::min_element(
-            needy, {}, [](const Group *group) { return std::pair(group->shared, next_to_log_in(*group)->since); });
-        if (Waiter &next = *next_to_log_in(**first); make_room(**first))
-            grant(next, add(**first, next.client));
-        else
-            needy.erase(first);
+        update_turn(*group);
+    }
+    rounds_++;
+    const auto exhausted_in = [this](const Turn &turn) -> std::uint64_t & {
+        return (turn.pool->holders.empty() ? no_pool_ : *turn.pool).exhausted_in;
+    };
+    const auto has_chance = [&](const Turn &turn) { return !turn.is_ordinary || exhausted_in(turn) != rounds_; };
+    for (auto found = turns_.begin(); (found = std::find_if(found, turns_.end(), has_chance)) != turns_.end();) {
+        const Turn turn = *found;
+        Group &group = *turn.group;
+        Waiter *next = next_to_log_in(group);
+        const std::uint64_t takings_before = takings_;
+        if (next == nullptr || !group.idle.empty() || is_held_back(group, context_.now())) {
+            ++found;
+        } else if (make_room(group)) {
+            grant(*next, add(group, next->client));
+            update_turn(group);
+            found = turns_.lower_bound(turn);
+        } else {
+            if (turn.is_ordinary && takings_ == takings_before)
+                exhausted_in(turn) = rounds_;
+            found = turns_.upper_bound(turn);
+        }
     }
 }
 

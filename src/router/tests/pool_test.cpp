@@ -21,9 +21,10 @@ protected:
         int turns = 0;
     };
 
-    void add_clients(int count, const std::string &role, unsigned char options) {
+    void add_clients(int count, const std::string &role, int options) {
+        const Digest key{static_cast<unsigned char>(options), static_cast<unsigned char>(options >> 8)};
         while (count-- > 0) {
-            BusyClient &client = clients.emplace_back(BusyClient{pools.group({"db", role}, {options}, false)});
+            BusyClient &client = clients.emplace_back(BusyClient{pools.group({"db", role}, key, false)});
             client.waiter.grant = [&client](PooledBackend &given) { client.backend = &given; };
             pools.wait(*client.group, client.waiter);
         }
@@ -55,12 +56,34 @@ protected:
         pools.wait(*client.group, client.waiter);
     }
 
+    // Each client wants one turn, and one backend returns at a time. Returns the steps for a turn.
+    std::size_t serve_in_order_of_arrival() {
+        steps = 0;
+        for (BusyClient &client : clients) {
+            now += 1ms;
+            pools.serve();
+            if (client.backend == nullptr) {
+                ADD_FAILURE() << "a client has lost its turn";
+                break;
+            }
+            pools.finish_login(*client.backend, *client.group);
+            pools.give_back(*client.backend);
+        }
+        return steps / clients.size();
+    }
+
     int fewest_turns() const { return std::ranges::min_element(clients, {}, &BusyClient::turns)->turns; }
 
     PoolLimits limits{.pools_by_default = true, .size = 4};
     Instant now{1h};
     std::uint32_t pinned_clients = 0;
-    ServerPools::Context context{limits, [this] { return now; }, [](const std::string &) { return false; },
+    std::size_t steps = 0; // the pools read the clock for each group that they consider
+    ServerPools::Context context{limits,
+                                 [this] {
+                                     steps++;
+                                     return now;
+                                 },
+                                 [](const std::string &) { return false; },
                                  [this](const PoolName &, std::uint64_t) { return pinned_clients; }, [] {}};
     ServerPools pools{context};
     std::list<BusyClient> clients;
@@ -97,6 +120,47 @@ TEST_F(BusyPools, AllPoolsTogetherStayBelowMaxConnections) {
     }
     for (const auto &[name, pool] : pools.pools())
         EXPECT_EQ(pool.shared, 3U) << name.role;
+}
+
+TEST_F(BusyPools, ATurnDoesNotVisitEachWaitingRole) {
+    limits.backends_max = 4;
+    for (int role = 400; role > 0; role--, now += 1ms)
+        add_clients(1, std::to_string(role), 0);
+    EXPECT_LT(serve_in_order_of_arrival(), 80U);
+}
+
+TEST_F(BusyPools, ATurnDoesNotVisitEachWaitingGroupOfARole) {
+    for (int options = 400; options > 0; options--, now += 1ms)
+        add_clients(1, "app", options);
+    EXPECT_LT(serve_in_order_of_arrival(), 80U);
+}
+
+TEST_F(BusyPools, AFullPoolDoesNotHoldUpAnother) {
+    for (int options = 0; options < 20; options++, now += 1ms)
+        add_clients(1, "full", options);
+    add_clients(1, "other", 0);
+    pools.serve();
+    EXPECT_NE(clients.back().backend, nullptr);
+}
+
+TEST_F(BusyPools, ARefusedRoleDoesNotHoldUpAnother) {
+    add_clients(1, "refused", 0);
+    pools.note_refused_login(*clients.front().group, nullptr);
+    add_clients(1, "other", 0);
+    pools.serve();
+    EXPECT_EQ(clients.front().backend, nullptr);
+    EXPECT_NE(clients.back().backend, nullptr);
+}
+
+TEST_F(BusyPools, TheLoginForALostKeptBackendPassesAFullPool) {
+    for (int options = 0; options < 20; options++, now += 1ms)
+        add_clients(1, "app", options);
+    BusyClient &last = clients.back();
+    pools.stop_waiting(last.waiter);
+    last.waiter.is_urgent = last.waiter.has_lost_kept_backend = true;
+    pools.wait(*last.group, last.waiter);
+    pools.serve();
+    EXPECT_NE(last.backend, nullptr);
 }
 
 TEST_F(BusyPools, KeptBackendsLeaveAPlaceForAnotherPool) {
