@@ -172,8 +172,7 @@ void Pooling::tick() {
     if (now() - period_began_ < WorkHistory::period)
         return;
     period_began_ = now();
-    for (auto &[name, history] : work_)
-        history.at_start = std::exchange(history.at_end, history.total);
+    work_.end_period();
     std::erase_if(admissions_, [this](const auto &entry) { return entry.second.until <= now(); });
 }
 

@@ -6,27 +6,9 @@
 #include "router/cluster/cluster.hpp"
 #include "router/pool/pool.hpp"
 #include "router/session/client_login.hpp"
+#include "work_ledger.hpp"
 
 namespace pg_ha::router {
-
-// What the clients of a database and role have done since the router started. Times are in nanoseconds.
-struct Work {
-    std::uint64_t transactions = 0;
-    std::uint64_t requests = 0;
-    std::uint64_t assignments = 0;
-    std::uint64_t bytes_received = 0;
-    std::uint64_t bytes_sent = 0;
-    std::uint64_t transaction_time = 0;
-    std::uint64_t request_time = 0;
-    std::uint64_t wait_time = 0;
-};
-
-struct WorkHistory {
-    static constexpr std::chrono::seconds period{60};
-    Work total;
-    Work at_start; // of the last whole period
-    Work at_end;
-};
 
 class Pooling {
 public:
@@ -39,9 +21,8 @@ public:
     void
     for_each_backend(const std::function<void(const Server &, const PoolName &, const PooledBackend &)> &visit) const;
 
-    // Only for clients that have logged in, because it is never freed.
-    Work &work_of(const PoolName &name) { return work_[name].total; }
-    [[nodiscard]] const std::map<PoolName, WorkHistory> &work() const { return work_; }
+    WorkLedger &work() { return work_; }
+    [[nodiscard]] const WorkLedger &work() const { return work_; }
 
     std::uint64_t new_cancel_key();
 
@@ -96,7 +77,7 @@ private:
     std::multiset<std::pair<PoolName, std::uint64_t>> pinned_clients_;
 
     std::set<std::string> paused_;
-    std::map<PoolName, WorkHistory> work_;
+    WorkLedger work_;
     Instant period_began_ = now();
     Instant reported_at_;
     std::uint32_t router_id_ = random_number();

@@ -26,8 +26,8 @@ void Relay::from_client(std::string_view bytes) {
     catch_up();
     last_request_at_ = pooling_.now();
     waits_.note_client_data();
-    if (counted_.work != nullptr)
-        counted_.work->bytes_received += bytes.size();
+    if (work_)
+        work_->of_database.bytes_received += bytes.size();
     run([&] {
         const bool is_read_only = core_.options().read_only;
         // This shortens the search for the outcome of the next request.
@@ -154,24 +154,25 @@ void Relay::abort(const BrokenInvariant &broken) {
 // ---- figures ----
 
 void Relay::count_work() {
-    if (counted_.work == nullptr)
-        counted_ = {&pooling_.work_of(borrower_.pool_name()), pooling_.now(), borrower_.time_in_queue()};
-    Work &work = *counted_.work;
+    if (!work_) {
+        work_ = pooling_.work().of(borrower_.pool_name());
+        counted_ = {pooling_.now(), borrower_.time_in_queue()};
+    }
+    Work &work = work_->of_database;
     const SessionCore::Answered answered = session_->take_answered();
     const std::uint64_t time = nanoseconds_of(pooling_.now() - counted_.until);
+    const std::uint64_t waited = nanoseconds_of(borrower_.time_in_queue() - counted_.time_in_queue);
+    work_->transactions += answered.transactions;
+    work_->wait_time += waited;
     work.requests += answered.requests;
     work.transactions += answered.transactions;
     work.assignments += borrower_.assignments() - counted_.assignments;
     work.bytes_sent += session_->to_client().size();
-    work.wait_time += nanoseconds_of(borrower_.time_in_queue() - counted_.time_in_queue);
+    work.wait_time += waited;
     work.request_time += counted_.was_busy ? time : 0;
     work.transaction_time += counted_.was_served ? time : 0;
     const bool is_busy = core_.conversation().is_busy() && !session_->is_waiting();
-    counted_ = {&work,
-                pooling_.now(),
-                borrower_.time_in_queue(),
-                borrower_.assignments(),
-                is_busy,
+    counted_ = {pooling_.now(), borrower_.time_in_queue(), borrower_.assignments(), is_busy,
                 is_busy || core_.in_transaction()};
 }
 

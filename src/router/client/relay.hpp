@@ -105,8 +105,8 @@ private:
     Instant last_request_at_;
 
     // The figures of the session's pool, and what the session had done when they were last updated.
+    std::shared_ptr<PoolWork> work_;
     struct Counted {
-        Work *work = nullptr;
         Instant until{};
         Instant::duration time_in_queue{};
         std::uint64_t assignments = 0;

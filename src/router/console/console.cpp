@@ -100,8 +100,7 @@ void Console::administer(const std::string &command, const std::string &argument
         return fail(unknown_command());
     if (!is_superuser_)
         return fail({"42501", "permission denied for " + command, "", "Connect as a superuser."});
-    const auto is_named = [&argument](const auto &entry) { return entry.first.database == argument; };
-    if (takes_database && !argument.empty() && std::ranges::none_of(pooling.work(), is_named))
+    if (takes_database && !argument.empty() && !pooling.work().databases().contains(argument))
         return fail({"3D000", "database \"" + os::excerpt(argument) + "\" has no pool", "", "See SHOW DATABASES."});
     if (command == "RESUME" && !argument.empty() && pooling.is_paused(""))
         return fail({"55000", "all databases are paused", "", "Use RESUME without a name."});

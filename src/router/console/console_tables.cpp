@@ -168,7 +168,7 @@ struct PoolSum {
 template <class KeyOf> auto sum_pools(const ClientContext &context, KeyOf key_of) {
     std::map<decltype(key_of(PoolName())), PoolSum> sums;
     const Instant now = context.pooling.now();
-    for (const auto &[name, work] : context.pooling.work())
+    for (const auto &[name, work] : context.pooling.work().pools())
         sums[key_of(name)];
     for (const auto &[key, client] : context.by_cancel_key) {
         const Relay *relay = client->relay();
@@ -199,6 +199,14 @@ PoolName whole_name(const PoolName &name) { return name; }
 std::string database_of(const PoolName &name) { return name.database; }
 std::string role_of(const PoolName &name) { return name.role; }
 
+// A database stays after its pools are forgotten, because it can still be paused.
+std::map<std::string, PoolSum> sum_databases(const ClientContext &context) {
+    std::map<std::string, PoolSum> sums = sum_pools(context, database_of);
+    for (const auto &[name, history] : context.pooling.work().databases())
+        sums[name];
+    return sums;
+}
+
 // The router has no states for cancel requests.
 Table pools_table(const ClientContext &context) {
     return table_of(sum_pools(context, whole_name), [](const PoolName &name, const PoolSum &sum) -> Row {
@@ -224,7 +232,7 @@ Table pools_table(const ClientContext &context) {
 Table databases_table(const ClientContext &context) {
     const ServerPointer &primary = context.cluster.topology().primary();
     const PoolLimits &limits = context.options.pools;
-    return table_of(sum_pools(context, database_of), [&](const std::string &name, const PoolSum &sum) -> Row {
+    return table_of(sum_databases(context), [&](const std::string &name, const PoolSum &sum) -> Row {
         return {{"name", name},
                 {"host", primary ? primary->address.host : ""},
                 {"port", primary ? primary->address.port : 0},
@@ -245,9 +253,9 @@ Table databases_table(const ClientContext &context) {
 
 Table lists_table(const ClientContext &context) {
     const std::map<std::string, std::size_t> counts = {
-        {"databases", sum_pools(context, database_of).size()},
+        {"databases", sum_databases(context).size()},
         {"users", sum_pools(context, role_of).size()},
-        {"pools", context.pooling.work().size()},
+        {"pools", context.pooling.work().pools().size()},
         {"used_clients", context.by_cancel_key.size()},
         {"free_clients",
          std::max(context.options.connections_max, context.by_cancel_key.size()) - context.by_cancel_key.size()},
@@ -278,46 +286,32 @@ constexpr Statistic statistics[] = {
     {"wait_time", "wait_time", &Work::wait_time, &Work::assignments},
 };
 
-struct WorkSum {
-    Work total;
-    Work recent;
-};
-
-std::map<std::string, WorkSum> work_by_database(const ClientContext &context) {
-    std::map<std::string, WorkSum> sums;
-    for (const auto &[name, history] : context.pooling.work()) {
-        for (const Statistic &each : statistics) {
-            sums[name.database].total.*each.figure += history.total.*each.figure;
-            sums[name.database].recent.*each.figure += history.at_end.*each.figure - history.at_start.*each.figure;
-        }
-    }
-    return sums;
-}
-
 std::uint64_t shown(const Statistic &each, const Work &work) {
     return work.*each.figure / (each.per != nullptr ? 1000 : 1);
 }
 
 Table stats_table(const ClientContext &context) {
-    return table_of(work_by_database(context), [](const std::string &name, const WorkSum &sum) {
+    return table_of(context.pooling.work().databases(), [](const std::string &name, const WorkHistory &history) {
+        Work recent;
+        for (const Statistic &each : statistics)
+            recent.*each.figure = history.at_end.*each.figure - history.at_start.*each.figure;
         Row row = {{"database", name}};
         for (const Statistic &each : statistics)
-            row.emplace_back(std::string("total_") + each.total_name, shown(each, sum.total));
+            row.emplace_back(std::string("total_") + each.total_name, shown(each, history.total));
         for (const Statistic &each : statistics)
             row.emplace_back(std::string("avg_") + each.average_name,
-                             shown(each, sum.recent) / (each.per != nullptr
-                                                            ? std::max<std::uint64_t>(sum.recent.*each.per, 1)
-                                                            : WorkHistory::period.count()));
+                             shown(each, recent) / (each.per != nullptr ? std::max<std::uint64_t>(recent.*each.per, 1)
+                                                                        : WorkHistory::period.count()));
         return row;
     });
 }
 
 Table stats_totals_table(const ClientContext &context) {
-    return table_of(work_by_database(context), [](const std::string &name, const WorkSum &sum) {
+    return table_of(context.pooling.work().databases(), [](const std::string &name, const WorkHistory &history) {
         Row row = {{"database", name}};
         for (const Statistic &each : statistics) {
             const bool is_bytes = each.figure == &Work::bytes_received || each.figure == &Work::bytes_sent;
-            row.emplace_back(std::string(is_bytes ? "bytes_" : "") + each.total_name, shown(each, sum.total));
+            row.emplace_back(std::string(is_bytes ? "bytes_" : "") + each.total_name, shown(each, history.total));
         }
         return row;
     });

@@ -78,10 +78,10 @@ std::string pool_metrics(const Pooling &pooling) {
     Counters::ByLabel transactions;
     std::map<std::string, double> waited;
     std::map<std::string, double> longest;
-    for (const auto &[name, work] : pooling.work()) {
+    for (const auto &[name, work] : pooling.work().pools()) {
         const std::string labels = labels_of(name);
-        transactions[labels] = work.total.transactions;
-        waited[labels] = static_cast<double>(work.total.wait_time) / 1e9;
+        transactions[labels] = work->transactions;
+        waited[labels] = static_cast<double>(work->wait_time) / 1e9;
         waiting[labels] = 0;
         longest[labels] = 0;
     }
