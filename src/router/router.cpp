@@ -18,7 +18,7 @@ namespace pg_ha::router {
 
 namespace {
 
-constexpr std::size_t http_clients_max = 32;
+constexpr std::size_t http_clients_max = 128;
 constexpr std::size_t http_request_bytes_max = 8192;
 constexpr std::size_t spare_descriptors = 512;
 
@@ -269,17 +269,23 @@ private:
 
     // ---- the metrics port ----
 
+    [[nodiscard]] std::string metrics() {
+        return router_metrics(cluster_.topology(), counters_, clients_.counts()) + pool_metrics(pooling_) +
+               certificate_metrics(context_.tls);
+    }
+
+    // The oldest connection gives way, so that silent ones cannot fail a load balancer's check.
     void accept_http(std::shared_ptr<Stream> socket) {
         if (http_clients_.size() >= http_clients_max)
-            return;
+            http_clients_.pop_front();
         const auto client = http_clients_.emplace(http_clients_.end(), io_);
         const auto end = [this, client] { http_clients_.erase(client); };
         const auto received = [this, client, end](std::string_view bytes) {
             std::string &request = client->request.append(bytes);
             if (request.find("\r\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos)
                 return request.size() > http_request_bytes_max ? end() : void();
-            std::string response = http_response(request, cluster_.topology(), counters_, clients_.counts(),
-                                                 pool_metrics(pooling_) + certificate_metrics(context_.tls));
+            std::string response =
+                http_response(request, cluster_.topology().primary() != nullptr, [this] { return metrics(); });
             client->stream->set_reading(false);
             client->stream->send(response);
             if (client->stream->drain())

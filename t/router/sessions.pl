@@ -58,6 +58,11 @@ my $second = PgHaRouter->new($cluster, options => [qw(--wait-timeout 1)]);
 my $plain = session();
 is($plain->member, $primary, 'a router that was given one standby finds the primary');
 like($router->http_get('/health'), qr{^HTTP/1.1 200}, '/health reports that a primary is known');
+{
+    # Without a first byte, the kernel would keep a connection from the router for a second.
+    my @silent = map { PgHaWire->dial($router->metrics_port)->put('G') } 1 .. 200;
+    like($router->http_get('/health'), qr{^HTTP/1.1 200}, 'also beside many silent connections');
+}
 is($plain->query('COPY t FROM STDIN'), 'copy', 'COPY FROM starts');
 is($plain->request((message('d', "copied\n" x 1000)) x 50, message('c')), 'COPY 50000; ready I', 'and takes its rows');
 is($plain->query('COPY (SELECT generate_series(1, 3)) TO STDOUT'), '1; 2; 3; COPY 3; ready I', 'COPY TO works');

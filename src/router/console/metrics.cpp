@@ -29,7 +29,11 @@ Counters::ByLabel labelled(std::string_view name, const Counters::ByLabel &value
     return samples;
 }
 
-std::string metrics_text(const Topology &topology, const Counters &counters, const ClientCounts &clients) {
+std::string labels_of(const PoolName &name) { return label("database", name.database) + label("role", name.role); }
+
+} // namespace
+
+std::string router_metrics(const Topology &topology, const Counters &counters, const ClientCounts &clients) {
     Counters::ByLabel up;
     Counters::ByLabel sessions;
     for (const ServerPointer &server : topology.servers()) {
@@ -68,10 +72,6 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
                labelled("sqlstate", counters.refused_logins));
     return out.take();
 }
-
-std::string labels_of(const PoolName &name) { return label("database", name.database) + label("role", name.role); }
-
-} // namespace
 
 std::string pool_metrics(const Pooling &pooling) {
     Counters::ByLabel waiting;
@@ -121,16 +121,15 @@ std::string certificate_metrics(const TlsContext &for_clients) {
     return out.take();
 }
 
-std::string http_response(std::string_view request, const Topology &topology, const Counters &counters,
-                          const ClientCounts &clients, std::string_view more_metrics) {
+std::string http_response(std::string_view request, bool knows_primary, const std::function<std::string()> &metrics) {
     return respond_to_first_line(request, [&](const RequestLine &line) -> HttpReply {
         if (line.method != HttpMethod::get && line.method != HttpMethod::head)
             return {.status = 405, .type = {}, .body = {}, .allowed = "GET, HEAD"};
         const std::string path = line.target.substr(0, line.target.find('?'));
         if (path == "/metrics")
-            return {200, prometheus_type, metrics_text(topology, counters, clients).append(more_metrics)};
+            return {200, prometheus_type, metrics()};
         if (path == "/health")
-            return {topology.primary() ? 200U : 503U, {}, {}};
+            return {knows_primary ? 200U : 503U, {}, {}};
         return {404, prometheus_type, "Try /metrics or /health.\n"};
     });
 }

@@ -7,6 +7,8 @@
 #include "router/cluster/topology.hpp"
 #include "router/io/tls.hpp"
 
+#include <functional>
+
 namespace pg_ha::router {
 
 class Pooling;
@@ -18,10 +20,11 @@ struct ClientCounts {
     std::size_t waiting = 0;
 };
 
+std::string router_metrics(const Topology &topology, const Counters &counters, const ClientCounts &clients);
 std::string pool_metrics(const Pooling &pooling);
 std::string certificate_metrics(const TlsContext &for_clients);
 
-std::string http_response(std::string_view request, const Topology &topology, const Counters &counters,
-                          const ClientCounts &clients, std::string_view more_metrics = {});
+// Only a request for /metrics calls `metrics`.
+std::string http_response(std::string_view request, bool knows_primary, const std::function<std::string()> &metrics);
 
 } // namespace pg_ha::router
