@@ -21,6 +21,7 @@ namespace {
 constexpr std::size_t http_clients_max = 128;
 constexpr std::size_t http_request_bytes_max = 8192;
 constexpr std::size_t spare_descriptors = 512;
+constexpr std::size_t memory_checks_per_limit = 32;
 
 std::size_t fit_descriptor_limit(std::size_t connections, std::size_t descriptors_of_session) {
     rlimit limit{};
@@ -39,8 +40,7 @@ std::size_t fit_descriptor_limit(std::size_t connections, std::size_t descriptor
 
 Options fitted_to_host(Options options) {
     options.connections_max = fit_descriptor_limit(options.connections_max, options.split_port != 0 ? 3 : 2);
-    if (options.memory_bytes_max == 0)
-        options.memory_bytes_max = default_memory_limit();
+    options.memory_bytes_max = fit_memory_limit(options.memory_bytes_max, options.threads);
     return options;
 }
 
@@ -74,6 +74,7 @@ public:
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, nullptr); // a predecessor has blocked them
         wait_for_signal();
+        io_.after_input = [this](std::size_t bytes) { note_input(bytes); };
         tick();
         notify_systemd("READY=1");
         io_.run_all();
@@ -117,6 +118,15 @@ private:
             end_sessions();
         if ((is_stopping_ || is_replaced_) && clients_.empty() && !context_.predecessor)
             io_.stop();
+    }
+
+    // The input between two ticks could exceed a small limit many times.
+    void note_input(std::size_t bytes) {
+        unchecked_input_ += bytes;
+        if (unchecked_input_ < options_.memory_bytes_max / memory_checks_per_limit)
+            return;
+        unchecked_input_ = 0;
+        clients_.limit_memory();
     }
 
     void accept(std::shared_ptr<Stream> socket, Port port) {
@@ -308,6 +318,7 @@ private:
     std::list<HttpClient> http_clients_;
     Listeners listeners_{io_, [this](std::shared_ptr<Stream> socket, Port port) { accept(std::move(socket), port); }};
     Timer tick_timer_{io_};
+    std::size_t unchecked_input_ = 0;
     os::FileWatch tls_watch_;
 
     // A replaced router has no ports, and exits with its last session.

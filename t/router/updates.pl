@@ -222,12 +222,18 @@ wait_exit($last);
     $router->stop;
 }
 
-# -- memory. Each greedy session prepares 3 MB of statements.
+# -- memory. Each greedy session prepares 3 MB of statements, which differ because equal ones are stored once.
+# Their sizes are equal, so the oldest sessions end. The allocator would keep a part of what the newest have freed.
+my $prepared = 0;
+
+sub large_statements {
+    my ($count) = @_;
+    return join('', map { parse("s$_", sprintf('SELECT 1 --%06d', $prepared++) . 'x' x 100_000) } 1 .. $count) . sync;
+}
 PgHaCluster::write_file($file, '');
 $router = PgHaRouter->new($cluster, options => [ '--config', $file ]);
 my ($modest, @greedy) = map { PgHaWire->new($router->port) } 0 .. 12;
-my $statements = join('', map { parse("s$_", 'SELECT 1 --' . 'x' x 100_000) } 1 .. 30) . sync;
-$_->request($statements) for @greedy;
+$_->request(large_statements(30)) for @greedy;
 sub used_mb { return (PgHaCluster::read_file('/proc/' . $router->pid . '/status') =~ /^RssAnon:\s+(\d+)/m)[0] / 1024; }
 cmp_ok(used_mb(), '>', 32, 'control: without a limit, the memory grows');
 reload('max-memory = 16', qr/were reloaded/);
@@ -241,11 +247,21 @@ my $refused;
 $cluster->until_true(60, 'the router refuses a client', sub {
     push @greedy, $refused = PgHaWire->new($router->port);
     return 1 if $refused->login ne 'ready I';
-    $refused->request(join('', map { parse("s$_", 'SELECT 1 --' . 'x' x 100_000) } 1 .. 3) . sync);
+    $refused->request(large_statements(3));
     return 0;
 });
 is($refused->login, 'FATAL 53200; closed', 'near the limit, new clients are refused');
 (@greedy, %answers) = ();
 $cluster->until_true(60, 'the router accepts clients again', sub { PgHaWire->new($router->port)->login eq 'ready I' });
+
+$router->stop;
+$router = PgHaRouter->new($cluster,
+    program => [ qw(prlimit --as=120000000 --stack=8388608:), PgHaCluster::default_bindir() . '/pg_ha_router' ]);
+($modest, @greedy) = map { PgHaWire->new($router->port) } 0 .. 40;
+$_->put(large_statements(30)) for @greedy;
+$_->answer for @greedy;
+cmp_ok($router->metric('pg_ha_router_sessions_ended_total{reason="out_of_memory"}'), '>', 0,
+    'under a limit on its address space, the router ends sessions without --max-memory');
+is($modest->value('SELECT 1'), '1', 'and continues');
 
 done_testing();

@@ -28,12 +28,13 @@ public:
         return std::ranges::any_of(parts_, [socket](const auto &part) { return part.first == socket; });
     }
 
-    void deliver() {
+    // Returns the number of bytes.
+    std::size_t deliver() {
         const char *next = bytes_.data();
         for (const auto &[socket, size] : parts_)
             socket->deliver({std::exchange(next, next + size), size});
         parts_.clear();
-        used_ = 0;
+        return std::exchange(used_, 0);
     }
 
 private:
@@ -111,7 +112,7 @@ void Loop::serve(Thread &thread) {
     Sockets resumed;
     bool stops = false;
     const std::function<void()> deliver = [&] {
-        inbox.deliver();
+        after_input(inbox.deliver());
         thread.removed.clear();
         resumed.clear();
         stops = threads_stop_;

@@ -45,6 +45,9 @@ class Loop : public boost::asio::io_context, public Io {
 public:
     explicit Loop(std::size_t threads);
 
+    // A thread calls it with the number of bytes that it has just delivered. It must be set before run_all().
+    std::function<void(std::size_t)> after_input = [](std::size_t) {};
+
     // Returns after stop(), or with the exception of any thread. Before and after, no lock is needed.
     void run_all();
 

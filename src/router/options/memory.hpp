@@ -10,7 +10,8 @@ namespace pg_ha::router {
 // Returns the resident memory that is not backed by a file.
 std::size_t used_memory_bytes();
 
-// Returns half of the host's memory, or three quarters of the limit of the router's control group if that is less.
-std::size_t default_memory_limit();
+// Returns `wanted`, unless that is 0. The default is the least of half of the host's memory, three quarters of the
+// control group's limit, and half of the address space that is left. The first call must precede all threads.
+std::size_t fit_memory_limit(std::size_t wanted, std::size_t threads);
 
 } // namespace pg_ha::router
