@@ -15,9 +15,9 @@ namespace {
 routing::AttachedStatement definition_of(std::string_view name, const Statement &statement) {
     return {.name = name,
             .text = statement.text(),
-            .from_sql = statement.message.starts_with('Q'),
+            .from_sql = statement.message().starts_with('Q'),
             .contract = statement.contract(),
-            .digest = {reinterpret_cast<const char *>(statement.digest.data()), statement.digest.size()},
+            .digest = {reinterpret_cast<const char *>(statement.digest().data()), statement.digest().size()},
             .version = statement.version};
 }
 
@@ -26,7 +26,7 @@ std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Stateme
     std::size_t bytes = 0; // growing to megabytes would cost more than the encoding
     for (const HeldStatements::Step &step : steps)
         if (const Statement *statement = statements.find(step.name))
-            bytes += statement->message.size() + statement->contract().size() + 128;
+            bytes += statement->message().size() + statement->contract().size() + 128;
     std::string list;
     list.reserve(bytes);
     std::erase_if(steps, [&](const HeldStatements::Step &step) {
@@ -149,10 +149,10 @@ void Backend::restore_unnamed(const Statement *statement) {
 // compared. Each statement is a request of its own, so that a failure affects no other. Null only closes the statement.
 void Backend::prepare_again(const std::string &name, const Statement *statement) {
     put_message(to_server, 'C', "S" + zero_terminated(name));
-    if (statement == nullptr || (is_reader_ && statement->message.starts_with('Q')))
+    if (statement == nullptr || (is_reader_ && statement->message().starts_with('Q')))
         return probe();
-    to_server += statement->message;
-    if (statement->message.starts_with('Q'))
+    to_server += statement->message();
+    if (statement->message().starts_with('Q'))
         applied_.unnamed.reset();
     else
         put_message(to_server, 'S', "");

@@ -7,8 +7,8 @@
 namespace pg_ha::router {
 
 bool HeldStatements::Held::serves(const Statement &statement) const {
-    return digest == statement.digest &&
-           (statement.message.empty() ? as_of == statement.version : as_of >= statement.version);
+    return digest == statement.digest() &&
+           (statement.message().empty() ? as_of == statement.version : as_of >= statement.version);
 }
 
 HeldStatements::Difference HeldStatements::change_to(const Statements &wanted) {
@@ -29,7 +29,7 @@ HeldStatements::Difference HeldStatements::change_to(const Statements &wanted) {
     for (const auto &[name, statement] : wanted.named()) {
         if (!statement.can_be_restored() || named_.contains(name))
             continue;
-        named_[name] = {statement.digest, next_version()};
+        named_[name] = {statement.digest(), next_version()};
         difference.steps.push_back({Action::define, name});
     }
     return difference;
@@ -81,7 +81,7 @@ void HeldStatements::note_equal(const Statements &statements) {
         if (next != named_.end() && next->first == name)
             ++next;
         else
-            named_.emplace_hint(next, name, Held{statement.digest, statement.version});
+            named_.emplace_hint(next, name, Held{statement.digest(), statement.version});
     }
 }
 

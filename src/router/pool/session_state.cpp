@@ -26,10 +26,11 @@ void SessionState::take_report(std::string_view body) {
         if (custom_settings.size() < custom_settings_bytes_max && custom_settings.find(item) == std::string::npos)
             custom_settings += item;
     } else if (routing::Prepared prepared; routing::decode_message(body, prepared)) {
-        Statement statement{.description = std::string(Statements::signature_bytes, '\0').append(prepared.contract)};
+        std::string message;
         if (!prepared.command.empty())
-            put_message(statement.message, 'Q', zero_terminated(prepared.command));
-        statements.add(prepared.name, std::move(statement));
+            put_message(message, 'Q', zero_terminated(prepared.command));
+        statements.add(prepared.name,
+                       {std::move(message), std::string(Statements::signature_bytes, '\0').append(prepared.contract)});
     } else if (routing::Deallocated deallocated; routing::decode_message(body, deallocated)) {
         deallocated.name.empty() ? statements.remove_named() : statements.remove(deallocated.name);
     }
@@ -52,7 +53,7 @@ std::string SessionState::encoded_sequences() const {
 }
 
 std::size_t SessionState::memory_bytes() const {
-    return settings.size() + custom_settings.size() + statements.bytes() + statements.unnamed().message.size() +
+    return settings.size() + custom_settings.size() + statements.bytes() + statements.unnamed().message().size() +
            sequences.size() * bytes_of_sequence;
 }
 

@@ -10,7 +10,7 @@ namespace {
 constexpr std::size_t statement_overhead_bytes = 200;
 
 std::size_t size_of(const Statement &statement) {
-    return statement_overhead_bytes + statement.message.size() + statement.description.size();
+    return statement_overhead_bytes + statement.message().size() + statement.description().size();
 }
 
 } // namespace
@@ -20,22 +20,47 @@ Version next_version() {
     return ++last;
 }
 
+Statement::Statement(std::string message, std::string description)
+    : content_(std::make_shared<Content>(std::move(message), std::move(description))) {}
+
+void Statement::share() {
+    static std::map<Digest, std::weak_ptr<const Content>> shared;
+    if (message().empty())
+        return;
+    const Digest key = digest_of({contract().empty() ? message() : message().substr(0, 1), text(), description()});
+    std::weak_ptr<const Content> &entry = shared[key];
+    if (!entry.expired()) {
+        content_ = entry.lock();
+        return;
+    }
+    // No session may get another's name for the statement.
+    std::string nameless;
+    if (message().starts_with('P') && !contract().empty())
+        put_message(nameless, 'P', '\0' + zero_terminated(text()) + '\0' + '\0');
+    const auto forget = [](const Content *unused) {
+        shared.erase(unused->digest);
+        delete unused;
+    };
+    content_.reset(new Content{nameless.empty() ? message() : nameless, description(), key}, forget);
+    entry = content_;
+}
+
 std::string_view Statement::text() const {
-    std::string_view body = std::string_view(message).substr(std::min(header_bytes, message.size()));
-    if (message.starts_with('P'))
+    std::string_view body = std::string_view(message()).substr(std::min(header_bytes, message().size()));
+    if (message().starts_with('P'))
         take_string(body);
     return take_string(body);
 }
 
 std::string_view Statement::signature() const {
-    return std::string_view(description).substr(0, Statements::signature_bytes);
+    return std::string_view(description()).substr(0, Statements::signature_bytes);
 }
 
-std::string_view Statement::contract() const { return std::string_view(description).substr(signature().size()); }
+std::string_view Statement::contract() const { return std::string_view(description()).substr(signature().size()); }
 
 void Statements::add(std::string_view name, Statement statement) {
     if (name.empty()) {
-        statement.version = statement.message.empty() && statement.description.empty() ? 0 : next_version();
+        statement.version = statement.message().empty() && statement.description().empty() ? 0 : next_version();
         std::swap(unnamed_, statement);
         return;
     }
@@ -47,9 +72,7 @@ void Statements::add(std::string_view name, Statement statement) {
     auto &[kept_name, kept] = *named_.try_emplace(std::string(name.substr(0, name_bytes_max))).first;
     if (bytes_ + size_of(statement) <= bytes_max)
         kept = std::move(statement);
-    if (!kept.message.empty())
-        kept.digest = digest_of(
-            {kept.contract().empty() ? kept.message : kept.message.substr(0, 1), kept.text(), kept.description});
+    kept.share();
     kept.version = version_ = record_change(kept_name);
     bytes_ += size_of(kept);
     lost_ += kept.can_be_restored() ? 0 : 1;

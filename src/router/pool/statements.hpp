@@ -7,6 +7,7 @@
 #include "router/protocol/wire.hpp"
 
 #include <map>
+#include <memory>
 #include <set>
 
 namespace pg_ha::router {
@@ -17,25 +18,47 @@ using StatementNames = std::set<std::string>;
 using Version = std::uint64_t;
 Version next_version();
 
-struct Statement {
-    // A Parse, or a Query with PREPARE. It is empty if the router could not keep it.
-    std::string message{};
-
-    // The body of ParseComplete: a signature, and a routing::Contract unless that is too large.
-    std::string description{};
+class Statement {
+public:
+    Statement() = default;
+    Statement(std::string message, std::string description);
 
     Version version = 0;
 
     // A setting has changed the meaning of the text, so the message must not be sent as it is.
     bool needs_contract = false;
 
-    // Of a named statement's text and description. It is zero without the text.
-    Digest digest{};
+    // For a named statement. Computes its digest, and uses the memory of an equal statement of any session.
+    void share();
+
+    // A Parse, or a Query with PREPARE. It is empty if the router could not keep it. A shared Parse that has a contract
+    // is never sent, and has only its text.
+    [[nodiscard]] const std::string &message() const { return content().message; }
+
+    // The body of ParseComplete: a signature, and a routing::Contract unless that is too large.
+    [[nodiscard]] const std::string &description() const { return content().description; }
+
+    // Of a shared statement's text and description. It is zero without the text.
+    [[nodiscard]] const Digest &digest() const { return content().digest; }
 
     [[nodiscard]] std::string_view text() const;
     [[nodiscard]] std::string_view signature() const;
     [[nodiscard]] std::string_view contract() const;
-    [[nodiscard]] bool can_be_restored() const { return !message.empty() && !(needs_contract && contract().empty()); }
+    [[nodiscard]] bool can_be_restored() const { return !message().empty() && !(needs_contract && contract().empty()); }
+
+private:
+    struct Content {
+        std::string message{};
+        std::string description{};
+        Digest digest{};
+    };
+
+    [[nodiscard]] const Content &content() const {
+        static const Content none;
+        return content_ ? *content_ : none;
+    }
+
+    std::shared_ptr<const Content> content_;
 };
 
 class Statements {

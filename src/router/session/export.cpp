@@ -57,7 +57,7 @@ std::optional<std::string> export_session(const SessionCore &core) {
     const SessionState &state = conversation.state();
     std::string statements;
     const auto add = [&statements](std::string_view name, const Statement &each) {
-        routing::encode(statements, ExportedStatement{name, each.message, each.description, each.needs_contract});
+        routing::encode(statements, ExportedStatement{name, each.message(), each.description(), each.needs_contract});
     };
     add("", state.statements.unnamed());
     for (const auto &[name, statement] : state.statements.named())
@@ -96,9 +96,11 @@ std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counte
     SessionState state;
     state.take_report(given.settings);
     state.custom_settings = given.custom_settings;
-    for (ExportedStatement each; routing::decode(given.statements, each);)
-        state.statements.add(each.name,
-                             {std::string(each.message), std::string(each.description), 0, each.needs_contract});
+    for (ExportedStatement each; routing::decode(given.statements, each);) {
+        Statement statement(std::string(each.message), std::string(each.description));
+        statement.needs_contract = each.needs_contract;
+        state.statements.add(each.name, std::move(statement));
+    }
     for (routing::SequenceValue each; routing::decode(given.sequences, each);)
         state.take_sequence(each);
     const std::string cluster(given.cluster);

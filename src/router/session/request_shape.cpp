@@ -27,16 +27,16 @@ RequestShape shape_of(const Request &request, const Statements &statements) {
         shape.has_flush = shape.has_flush || piece->type == 'H';
         shape.only_fetches = shape.only_fetches && (piece->type == 'E' || piece->type == 'C' || piece->type == 'S');
         if (piece->type == 'Q' || piece->type == 'P') {
-            add_to_key(piece->bytes);
             has_parse = true;
             if (piece->type == 'P')
                 take_string(body); // the name
             shape.last_text = body;
+            add_to_key(take_string(body));
         } else if (piece->type == 'B' && !std::exchange(has_parse, false)) {
             take_string(body); // the portal
             if (const Statement *statement = statements.find(take_string(body))) {
-                add_to_key(statement->message);
                 shape.last_text = statement->text();
+                add_to_key(shape.last_text);
             }
         }
     }

@@ -138,7 +138,7 @@ void Transcript::before_change(const Statements &statements, std::string_view na
     // The replay would not find a statement that the router could not keep.
     if (former == nullptr && statements.named().contains(name))
         return give_up(Obstacle::too_large);
-    if (grow(sizeof(Statement) + (former != nullptr ? former->message.size() + former->description.size() : 0)))
+    if (grow(sizeof(Statement) + (former != nullptr ? former->message().size() + former->description().size() : 0)))
         record_->former_statements.emplace(name, former != nullptr ? std::optional(*former) : std::nullopt);
 }
 

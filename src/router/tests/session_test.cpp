@@ -316,7 +316,7 @@ TEST_F(SessionScene, ASessionThatRelease1_6HasExportedIsImported) {
     const SessionState &state = imported->core().conversation().state();
     EXPECT_EQ(state.custom_settings, expected.custom_settings);
     EXPECT_EQ(state.encoded_sequences(), expected.encoded_sequences());
-    EXPECT_EQ(state.statements.named().at("s").message, expected.statements.named().at("s").message);
+    EXPECT_EQ(state.statements.named().at("s").message(), expected.statements.named().at("s").message());
     EXPECT_EQ(imported->core().conversation().mobility(),
               (routing::Mobility{.may_replay = true, .ends_with_transaction = true}));
 }

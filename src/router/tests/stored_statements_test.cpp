@@ -56,6 +56,19 @@ TEST_F(StoredStatements, TheBackendDoesNotStoreWhatItHasPreparedItself) {
     EXPECT_EQ(sent_for(own_), "load +new");
 }
 
+TEST_F(StoredStatements, EqualOnesAreStoredOnceWhateverTheirNames) {
+    Statements other;
+    add(other, "b");
+    add(other, "different", "sign and another contract");
+    EXPECT_EQ(static_cast<const void *>(other.find("b")->text().data()), own_.find("a1")->text().data());
+    EXPECT_EQ(other.find("different")->contract(), " and another contract");
+    own_.remove_named();
+    EXPECT_EQ(other.find("b")->text(), "SELECT");
+    other.remove("b");
+    add(own_, "again");
+    EXPECT_EQ(own_.find("again")->text(), "SELECT");
+}
+
 TEST_F(StoredStatements, ADoubtLoadsThemAgain) {
     sent_for(own_);
     held_.note_doubt("a1");
