@@ -233,11 +233,16 @@ inline config_generic *find_setting(const char *name) {
 #if PG_VERSION_NUM >= 160000
     return find_option(name, false, true, LOG);
 #else
-    config_generic **settings = get_guc_variables();
-    for (int i = 0; i < GetNumConfigOptions(); i++)
-        if (strcmp(settings[i]->name, name) == 0)
-            return settings[i];
-    return nullptr;
+    // A client can have thousands of names. They are sorted as by guc_name_compare(), which this version does not export.
+    const auto is_before = [](const char *left, const char *right) {
+        const auto lower = [](char each) { return each >= 'A' && each <= 'Z' ? each - 'A' + 'a' : each; };
+        for (; *left != '\0' && lower(*left) == lower(*right); left++)
+            right++;
+        return *right != '\0' && (*left == '\0' || lower(*left) < lower(*right));
+    };
+    const std::span all(get_guc_variables(), static_cast<std::size_t>(GetNumConfigOptions()));
+    const auto found = std::ranges::lower_bound(all, name, is_before, &config_generic::name);
+    return found != all.end() && !is_before(name, (*found)->name) ? *found : nullptr;
 #endif
 }
 

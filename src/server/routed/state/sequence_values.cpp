@@ -218,9 +218,10 @@ void enter_attached_values() {
         restored = lappend(restored, entry);
     }
     update_watch();
-    for (WatchedSequence &each : sequence_watch.sequences)
-        if (list_member_ptr(restored, each.entry))
-            each = {each.entry, each.entry->used_in, each.entry->value, false, false};
+    for (auto *entry : items_of<SequenceEntry>(restored))
+        for (WatchedSequence &each :
+             std::ranges::equal_range(sequence_watch.sequences, entry, {}, &WatchedSequence::entry))
+            each = {entry, entry->used_in, entry->value, false, false};
 }
 
 void pin_if_unlogged(const WatchedSequence &used) {
