@@ -3,6 +3,7 @@
 
 #include <boost/crc.hpp>
 
+#include <algorithm>
 #include <cerrno>
 #include <fcntl.h>
 #include <system_error>
@@ -35,9 +36,12 @@ bool write_at(int fd, std::string_view bytes, off_t offset) {
 }
 
 std::string read_up_to(int fd, std::size_t most, const std::string &path) {
-    std::string bytes(most, '\0');
+    std::string bytes;
     std::size_t done = 0;
-    while (done < bytes.size()) {
+    while (done < most) {
+        // A limit is often far above the file's size, and the allocator would keep that much.
+        if (done == bytes.size())
+            bytes.resize(std::min(most, std::max<std::size_t>(2 * done, 4096)));
         const ssize_t n = ::pread(fd, bytes.data() + done, bytes.size() - done, static_cast<off_t>(done));
         if (n < 0 && errno == EINTR)
             continue;
