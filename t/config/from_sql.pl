@@ -16,7 +16,30 @@ $cluster->sql('london', 'CREATE ROLE operator LOGIN IN ROLE ha_operator');
 sub admin { my ($query, $name) = @_; return $cluster->as_role($name // 'london', 'postgres', $query); }
 sub version { return admin('SELECT version FROM ha_config_current'); }
 
-admin(q{SELECT ha_config_set('work_mem', '8MB')});
+subtest 'ha_set() records its change' => sub {
+    my $newest = 'SELECT version, changed_by, changes FROM ha_config_history ORDER BY version DESC LIMIT 1';
+    is(admin(q{SELECT ha_set('retention_time', '2h')}), 'retention_time = 2h in the whole cluster', 'a first change');
+    is(version(), 0, 'does not turn the cluster-wide configuration on');
+    is(admin(q{SELECT ha_config_set('work_mem', '8MB')}), 1, 'now it is in use');
+    $cluster->as_role('london', 'operator', q{BEGIN READ ONLY; SELECT ha_set('retention_time', '180min'); ROLLBACK});
+    is(admin($newest), q{2|operator|set pg_ha.retention_time = '3h'}, "an operator's change is recorded");
+    admin(q{SELECT ha_set('retention_time', '3h')});
+    is(version(), 2, 'the same value again is not');
+    is(admin(q{SELECT ha_config_record('retention_time', '2h', '3h')}), 2, 'pg_hactl of 1.6 does not record it twice');
+    is(admin('SELECT ha_config_undo()'), 3, 'an undo is one version');
+    is(admin(q{SELECT value FROM ha_settings WHERE name = 'retention_time'}), '2h', 'and reverts the change');
+    like(admin(q{BEGIN; SELECT ha_config_set('jit', 'off'); SELECT ha_set('retention_time', '4h'); COMMIT}),
+        qr/\ANOTICE.*history.*= 4h/s, 'it does not wait for the end of another change');
+    $cluster->poll('london', $newest, q{5|postgres|set pg_ha.retention_time = '4h'}, 'and is recorded after that');
+
+    $cluster->wait_applied('london');
+    my @senders = PgHaCluster::own_processes(split /\n/, admin('SELECT pid FROM pg_stat_replication'));
+    kill 'STOP', @senders;
+    is(admin(q{SELECT ha_set('retention_time', '5h')}) . version(), 'retention_time = 5h in the whole cluster6',
+        'a change is made and recorded while commits hang');
+    kill 'CONT', @senders;
+    $cluster->wait_applied('london');
+};
 
 subtest 'one login rule' => sub {
     my ($line, $other) = ('host postgres app 127.0.0.1/32 reject', 'host all other all reject');

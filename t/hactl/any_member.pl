@@ -175,8 +175,9 @@ says('postgres on paris', 1, qr{permission denied for function ha_pause}, 'pause
 ask('london', 'GRANT ha_operator TO alice');
 wait_for($_, q{SELECT pg_has_role('alice', 'ha_operator', 'USAGE')}, "$_ has the grant") for qw(paris rome);
 $ctl->says(0, qr{^elections go on$}, 'a member of ha_operator', 'resume', @alice);
-$ctl->says(0, qr{^retention_time = 3h.*missing from the history}s, '... can set, but not record',
-    qw(set retention_time=3h), @alice);
+$ctl->says(0, qr{\Aretention_time = 3h.*\n\z}, '... can set', qw(set retention_time=3h), @alice);
+is(ask('london', 'SELECT changed_by FROM ha_config_history ORDER BY version DESC LIMIT 1'), 'alice',
+    '... which the history records');
 $ctl->says(0, qr{would become the primary}, '... can try a switchover', qw(switchover --dry-run), @alice);
 
 like($session->answer(90), qr{no member has authorized}, 'another request has timed out');

@@ -49,6 +49,10 @@ int set_protocol_setting(Cluster &cluster, const SetOptions &options, const std:
         throw Failure("pg_ha." + name + " cannot be changed together with other settings",
                       "Set it with a command of its own. Nothing has been changed.");
     Connection primary = cluster.primary();
+    // ha_set() records the change itself, unless the cluster-wide configuration is unused, or the server is of 1.6.
+    const bool records_itself =
+        primary.session.value("SELECT pg_catalog.current_setting('pg_ha.config_version') <> ''"
+                              " AND pg_catalog.current_setting('pg_ha.own_settings', true) IS NOT NULL") == "t";
     // The column "own" has what a default amounts to today, which an undo must not make permanent.
     const std::string query = "SELECT coalesce(value, pg_catalog.current_setting('pg_ha.' || name)) FROM " +
                               primary.schema + "ha_settings WHERE name = $1";
@@ -57,7 +61,7 @@ int set_protocol_setting(Cluster &cluster, const SetOptions &options, const std:
     // The change comes first and needs no commit, because it may be what unblocks commits.
     try {
         primary.session.set_answer_timeout(record_timeout);
-        if (const std::string after = primary.session.value(query, {name}); after != before)
+        if (const std::string after = primary.session.value(query, {name}); after != before && !records_itself)
             cluster.call(primary, "config_record", {name, before, after});
     } catch (const Failure &failure) {
         std::cerr << "WARNING:  the change may be missing from the history: " << failure.what()

@@ -259,6 +259,8 @@ Datum ha_config_record(PG_FUNCTION_ARGS) {
         const std::string name = text_argument(fcinfo, 0).value_or("");
         if (setting_named("pg_ha." + name) == nullptr)
             throw Refusal("the cluster has no setting " + in_quotes(name), "", "The view ha_settings lists them.");
+        if (draft.newest.version.number != 0) // ha_set() has recorded it
+            return;
         draft.undo_protocol[name] = text_argument(fcinfo, 1).value_or("");
         draft.protocol[name] = text_argument(fcinfo, 2).value_or("");
     });

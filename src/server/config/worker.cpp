@@ -7,6 +7,7 @@
 #include "extension_update.hpp"
 #include "logins.hpp"
 #include "member_files.hpp"
+#include "protocol_history.hpp"
 #include "shared/compat.hpp"
 #include "shared/workers.hpp"
 #include "store.hpp"
@@ -209,6 +210,7 @@ bool try_in_transaction(Keeper &keeper, void (Keeper::*step)()) {
 void run_worker() {
     Keeper keeper;
     while (!ShutdownRequestPending) {
+        record_protocol_change();
         if (keeper.is_due() && !try_in_transaction(keeper, &Keeper::keep) && keeper.lacks_rules())
             try_in_transaction(keeper, &Keeper::keep_rules);
         keeper.publish();

@@ -84,8 +84,8 @@ void check_protected() {
              errhint("Set synchronous_commit to on or remote_apply; pg_ha.require_synchronous_commit is on.")));
 }
 
-// These workers answer no client, and the next primary repeats their lost commits. They must not wait for a standby:
-// none may be able to log in before the repair is visible, and the update of the extension locks ha_members.
+// These workers answer no client, and the next primary repeats their lost commits, except a row in the history. They must not
+// wait for a standby: none may be able to log in before the repair is visible, and the update of the extension locks ha_members.
 bool repeats_lost_commits() {
     const std::string_view worker = MyBgworkerEntry != nullptr ? MyBgworkerEntry->bgw_function_name : "";
     return worker == "pg_ha_login_repair_main" || worker == "pg_ha_config_main";

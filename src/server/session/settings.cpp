@@ -4,6 +4,7 @@
 // (src/core/node_settings.cpp), and the record carries it to everybody.
 //
 // Plain C in C++: nothing here has a destructor, so an ERROR may leave from anywhere.
+#include "config/protocol_history.hpp"
 #include "core/settings.hpp"
 #include "orders.hpp"
 #include "shared/compat.hpp"
@@ -105,6 +106,13 @@ bool in_force(const Snapshot *snapshot, const void *wanted) {
     return snapshot->settings[change->setting] == (resets ? setting_not_set : change->value) && snapshot->configuration_in_force;
 }
 
+// Not own_value(), which is what a default amounts to today.  An undo must not make that permanent.
+const char *value_for_history(int setting, const Snapshot *snapshot) {
+    if (snapshot->settings[setting] != setting_not_set)
+        return shown(setting, snapshot->settings[setting]);
+    return GetConfigOptionByName(psprintf("pg_ha.%s", known_settings[setting].name), nullptr, false);
+}
+
 } // namespace
 
 } // namespace pg_ha
@@ -120,9 +128,12 @@ Datum ha_set(PG_FUNCTION_ARGS) {
     const int setting = setting_called(text_to_cstring(PG_GETARG_TEXT_PP(0)));
     const Change change = {setting, parsed(setting, text_to_cstring(PG_GETARG_TEXT_PP(1)))};
     require_primary(before);
+    const char *old_value = value_for_history(setting, before);
     const Reply reply = ask_node_worker(mailbox::Setting{static_cast<ClusterSetting>(setting), change.value});
     refuse_if_told(reply, psprintf("cannot change %s", known_settings[setting].name));
-    wait_until(reply, "the change", in_force, &change);
+    const char *new_value = value_for_history(setting, wait_until(reply, "the change", in_force, &change));
+    if (strcmp(old_value, new_value) != 0 && fcinfo->flinfo != nullptr) // ha_config_undo() calls directly, and stores its own version
+        config::note_protocol_change(known_settings[setting].name, old_value, new_value);
     PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s = %s in the whole cluster", known_settings[setting].name, shown(setting, change.value))));
 }
 

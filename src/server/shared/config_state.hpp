@@ -47,6 +47,13 @@ struct RestartTurn {
     uint64 until_ns; // BOOTTIME
 };
 
+// A change by ha_set() that waits for its row in the history (config/protocol_history.hpp).
+struct ProtocolChange {
+    uint32 number;
+    char name[NAMEDATALEN], before[32], after[32];
+    char changed_by[3 * NAMEDATALEN];
+};
+
 struct ConfigState {
     // Writer: postmaster before recovery, then config worker.
     Versioned<ConfigStatus> status;
@@ -62,6 +69,13 @@ struct ConfigState {
 
     // Reader and writer: the holder of the FilesLock.
     std::array<RestartTurn, ha_members_max> restart_turns;
+
+    // A ring of the last changes, and their count. Writers: sessions.
+    std::array<Versioned<ProtocolChange>, 16> protocol_changes;
+    pg_atomic_uint32 protocol_changes_noted;
+
+    // How many of them the history has, or will never get. Writer: config worker.
+    pg_atomic_uint32 protocol_changes_done;
 
     // The worker runs until then (BOOTTIME), even if the feature is unused. Writers: sessions.
     pg_atomic_uint64 worker_wanted_until_ns;
