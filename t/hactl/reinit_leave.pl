@@ -244,6 +244,10 @@ long_subtest 'the last server leaves' => sub {
     is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'so commits still wait for no standby');
     is(after_leaving($primary), 'auto_explain|f', 'it is an ordinary, writable server');
     is($cluster->sql($primary, $objects), '0|0', 'without the extension and the roles');
+    is($cluster->sql($primary, 'SHOW max_worker_processes'), 16, 'it keeps its limits');
+    unlike($ctl->says(0, qr{pg_ha.replication_conninfo =}, 'a new cluster', on($primary, 'create', '--dry-run'),
+        $ctl->own_settings($primary), qw(--advertise-address 127.0.0.1 -c pg_ha.listen_addresses=127.0.0.1)),
+        qr/max_\w+ =/, '... would not raise them again');
 };
 
 $cluster->ledger->verify($primary);

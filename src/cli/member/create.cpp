@@ -109,7 +109,7 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, Session 
     const ReadSetting planned = overlay(settings, present);
     refusals.check([&] { check_wider_listening(planned); });
     plan.keeps_limits = !member && may_have_standbys(server, session);
-    if (!member && !plan.keeps_limits)
+    if (!member && !plan.keeps_limits && !has_needs_already(server))
         settings.merge(limits_with_needs(present));
     settings.merge(common_settings(planned));
     settings["shared_preload_libraries"] = with_pg_ha(planned("shared_preload_libraries").value_or(""));
@@ -368,6 +368,15 @@ int run_create(CreateOptions options) {
 }
 
 } // namespace
+
+// Not by max_worker_processes, which many sites set to 16 themselves.
+bool has_needs_already(const LocalServer &server) {
+    Settings site = values_in(os::read_text(server.config_file));
+    site.insert({{"max_wal_senders", "10"}, {"max_replication_slots", "10"}}); // PostgreSQL's defaults
+    Settings raised = limits_with_needs(overlay(site, [](const std::string &) { return std::nullopt; }));
+    raised.erase("max_worker_processes");
+    return !raised.empty() && missing_settings(server, raised).empty();
+}
 
 FirstLogin plan_first_login(const ReadSetting &planned, const std::string &password_file, const std::vector<std::string> &networks, bool is_new) {
     const std::string wanted = planned("pg_ha.replication_conninfo").value_or("");

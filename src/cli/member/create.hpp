@@ -28,4 +28,7 @@ struct FirstLogin {
 // Only a cluster that `is_new` gets TLS here, because the other members of an existing one may not have it.
 FirstLogin plan_first_login(const ReadSetting &planned, const std::string &password_file, const std::vector<std::string> &networks, bool is_new);
 
+// Whether the limits are those that limits_with_needs() makes of postgresql.conf, as after leave, which keeps them.
+bool has_needs_already(const LocalServer &server);
+
 } // namespace pg_ha::cli

@@ -45,7 +45,7 @@ void require_server(const CommandLine &line, const LocalServer &server) {
 
 // The server has no restart ahead, so a setting that needs one is left to the user.
 void write_first_settings(const LocalServer &server, const std::string &conninfo, bool adds_needs) {
-    Settings settings = adds_needs ? limits_with_needs(settings_of(server)) : Settings{};
+    Settings settings = adds_needs && !has_needs_already(server) ? limits_with_needs(settings_of(server)) : Settings{};
     Settings missing = common_settings(overlay(settings, settings_of(server)));
     settings["pg_ha.replication_conninfo"] = conninfo;
     settings.insert(missing.extract("wal_keep_size"));
