@@ -41,6 +41,20 @@ subtest 'ha_set() records its change' => sub {
     $cluster->wait_applied('london');
 };
 
+subtest 'the networks of an invitation' => sub {
+    my $admitted = q{SELECT count(*) > 0 FROM pg_hba_file_rules WHERE user_name = '{replicator}' AND address = };
+    $cluster->poll('london', 'SELECT health FROM ha_cluster', qr/healthy|degraded/, 'the cluster takes writes');
+    like(admin(q{SELECT ha_invite('{192.0.2.0/24}')}), qr/\Acluster=\S+\z/, 'the primary invites');
+    $cluster->wait_applied('london');
+    is(admin("$admitted '192.0.2.0'", $_), 't', "$_ admits the network") for $cluster->names;
+    my ($hint) = admin(q{SELECT ha_invite('{198.51.100.0/24}')}, 'rome') =~ /\AWARNING.*only this.*(SELECT .*?)$/ms;
+    ok($hint, 'a standby says that it cannot do so') or return;
+    admin($hint);
+    $cluster->wait_applied('london');
+    is(admin("$admitted '198.51.100.0'", 'paris'), 't', 'and its hint works');
+    admin(q{SELECT ha_config_replace(hba => '')});
+};
+
 subtest 'one login rule' => sub {
     my ($line, $other) = ('host postgres app 127.0.0.1/32 reject', 'host all other all reject');
     my $lines = q{SELECT replace(hba || ident, E'\n', ';') FROM ha_config_current};

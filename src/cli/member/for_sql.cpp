@@ -58,6 +58,20 @@ void write_first_settings(const LocalServer &server, const std::string &conninfo
         std::cerr << "A member needs these lines in postgresql.conf, and a restart:\n" << edit_settings("", missing);
 }
 
+// One line for each network, whether it is new or this server had it already.
+void print_rules_to_share(const FirstLogin &login, const std::vector<std::string> &networks) {
+    const HbaRules rules = read_hba_rules(login.hba.file);
+    for (const std::string &network : networks) {
+        const auto found = std::ranges::find_if(rules, [&](const HbaRule &rule) {
+            return rule.address == network && rule.users == HbaField{login.role} && rule.method != "reject";
+        });
+        if (found == rules.end())
+            continue;
+        const std::string block = members_block({*found});
+        std::cout << "rule: " << block.substr(block.find('\n') + 1);
+    }
+}
+
 int prepare_invitation(const LocalServer &server, const std::vector<std::string> &networks, bool is_first,
                        bool adds_needs) {
     const std::string passwords = password_file(server, {});
@@ -82,6 +96,8 @@ int prepare_invitation(const LocalServer &server, const std::vector<std::string>
     if (login.hba.is_needed())
         write_configuration(login.hba.file, login.hba.text());
     std::cout << to_text(invitation) << "\n";
+    if (!is_first)
+        print_rules_to_share(login, networks);
     return exit_done;
 }
 

@@ -169,10 +169,15 @@ void create_members_role(const char *password, const char *schema) {
     SPI_finish();
 }
 
+// Between SPI_connect() and SPI_finish().
+bool has_configuration(const char *schema) {
+    return first_value(psprintf("SELECT version FROM %s.ha_config_history WHERE version > 0", schema))[0] != '\0';
+}
+
 // In the caller's transaction, too. A configuration that the cluster has is never replaced.
 void share_first_configuration(const char *schema) {
     SPI_connect();
-    if (first_value(psprintf("SELECT version FROM %s.ha_config_history WHERE version > 0", schema))[0] == '\0') {
+    if (!has_configuration(schema)) {
         char *output = run_prepare("share the configuration", "config", {});
         const char *first = strstr(output, "SELECT set_config("); // after any warnings
         char *second = strstr(output, "\nDO $share$");
@@ -183,6 +188,33 @@ void share_first_configuration(const char *schema) {
         execute(second + 1);
     }
     SPI_finish();
+}
+
+// `rules` has lines that this server's pg_hba.conf has already. Other members get them in the caller's transaction,
+// unless its commit would hang: the invitation may be for the standby that commits wait for.
+void share_member_rules(const char *rules, const char *schema) {
+    const char *call =
+        psprintf("SELECT %s.ha_config_add_rule(r, first => true) FROM pg_catalog.unnest(ARRAY[%s]) r", schema, rules);
+    SPI_connect();
+    if (!XactReadOnly && look_at_snapshot()->writable && strcmp(get_database_name(MyDatabaseId), "postgres") == 0 &&
+        has_configuration(schema))
+        execute(call);
+    else
+        ereport(WARNING, (errmsg("only this server admits members from these networks"),
+                          errdetail("The others get them only from a primary that takes writes, in the database "
+                                    "postgres, if the cluster-wide configuration is in use."),
+                          errhint("Repeat this call on each member, or run this on the primary: %s", call)));
+    SPI_finish();
+}
+
+// Removes the lines that follow the invitation. Returns their rules as a list of SQL constants.
+const char *cut_member_rules(char *output) {
+    constexpr std::string_view prefix = "\nrule: ";
+    const char *rules = "";
+    for (char *line = nullptr; (line = strrchr(output, '\n')) != nullptr && std::string_view(line).starts_with(prefix);
+         *line = '\0')
+        rules = psprintf("%s%s%s", rules, rules[0] == '\0' ? "" : ", ", quote_literal_cstr(line + prefix.size()));
+    return rules;
 }
 
 // The hosts of pg_ha.peers, whose ports are not PostgreSQL's.
@@ -282,12 +314,15 @@ Datum ha_invite(PG_FUNCTION_ARGS) {
     if (is_first || networks[0] != '\0')
         kill(PostmasterPid, SIGHUP);
 
+    const char *rules = cut_member_rules(output);
     char *invitation = output;
     if (char *end = strrchr(output, '\n')) {
         *end = '\0';
         invitation = end + 1;
         ereport(WARNING, (errmsg_internal("%s", output)));
     }
+    if (rules[0] != '\0')
+        share_member_rules(rules, extension_schema(fcinfo));
     const char *own_login = psprintf(",role=%s,password=", members_role);
     const char *login = strstr(invitation, own_login);
     // pg_hactl create may have kept the configuration local. A first call that was rolled back has left no role.
