@@ -53,6 +53,11 @@ subtest 'the networks of an invitation' => sub {
     $cluster->wait_applied('london');
     is(admin("$admitted '198.51.100.0'", 'paris'), 't', 'and its hint works');
     admin(q{SELECT ha_config_replace(hba => '')});
+    $cluster->wait_applied('london');
+    PgHaCluster::append($cluster->etc('rome') . '/pg_hba.conf',
+        "host replication replicator 203.0.113.0/24 ldap ldapserver=x ldapbasedn=x ldapbindpasswd=hidden\n");
+    like(admin(q{SELECT ha_invite('{203.0.113.0/24}')}, 'rome'), qr/\AWARNING(?!.*hidden).*only this server/s,
+        'no warning quotes the password in a rule');
 };
 
 subtest 'one login rule' => sub {

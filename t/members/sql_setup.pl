@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The README's settings and SQL, as printed, make a cluster of three Debian hosts. It survives the loss of its primary,
-# which is rewound. The hint for a forgotten line works as printed. After the restarts, the user runs psql, and the
-# servers run pg_hactl prepare.
+# which is rewound. The first server has a history, from which pg_hactl create and join make the same cluster.
 use strict;
 use warnings;
 use FindBin;
@@ -10,66 +9,98 @@ use lib glob "$FindBin::Bin/../lib/*";
 use PgHaHost;
 use PgHaDebianHosts;
 use PgHaManual;
-use PgHaTimeouts qw(scaled);
+use PgHaShortForm qw(end_short_form);
+use PgHaSqlHosts;
 use Test::More;
-use Time::HiRes qw(sleep time);
 
 if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
 
 my @section = ('README.md', 'Three servers, one cluster');
 my ($on_first, $on_others, $status) = map { $_->{text} } PgHaManual::commands_of(@section);
-my $hosts = PgHaDebianHosts->new(limit => 900);
+my $hosts = start_hosts();
 my ($major) = $hosts->majors;
 my $unit = "postgresql\@$major-main";
-$hosts->start_over("$ENV{PG_HA_TMP}/sql_setup");
+my @members = qw(db1 db2 db3);
+my @feeds = map {"feed$_"} 1 .. 3;
 
-sub psql {
-    my ($host, $text, $options) = @_;
-    PgHaCluster::write_file($hosts->path($host, '/mnt/typed.sql'), "$text\n");
-    my $psql = 'env -C / runuser -u postgres -- psql -X ' . ($options // '-Atq');
-    return $hosts->run($host, "$psql </mnt/typed.sql")->{text};
+# db1 subscribes to db4. auto_explain stands for an audit library.
+sub build_site {
+    my ($name) = @_;
+    $hosts->start_over("$ENV{PG_HA_TMP}/$name");
+    $hosts->build($_, $major, $_ eq 'db1' ? 'first' : 'other') for @members, 'db4';
+    append_to('db4', 'postgresql.conf', "wal_level = logical\nlisten_addresses = '*'");
+    append_to('db4', 'pg_hba.conf', 'host postgres postgres samenet trust');
+    append_to('db1', 'postgresql.conf', <<'END');
+shared_preload_libraries = 'auto_explain'
+auto_explain.log_min_duration = '1min'
+shared_buffers = 20MB
+max_connections = 120
+archive_mode = on
+archive_command = 'touch /mnt/backups/$(hostname)'
+wal_retrieve_retry_interval = 100ms
+END
+    append_to('db1', 'pg_hba.conf', 'host all app samenet scram-sha-256');
+    restart($_) for qw(db1 db4);
+    psql('db4', join '', map {"CREATE TABLE $_ (id int); CREATE PUBLICATION $_ FOR TABLE $_;"} @feeds);
+    return is(psql('db1', <<'END' . join '', map {<<"EACH"} @feeds), '', "$name: db1 has a history");
+CREATE TABLE orders AS SELECT generate_series(1, 100) AS id;
+CREATE UNLOGGED TABLE carts ();
+CREATE ROLE app LOGIN PASSWORD 'secret';
+ALTER ROLE app SET auto_explain.log_min_duration = 0;
+ALTER SYSTEM SET work_mem = '5MB';
+SET client_min_messages = warning;
+END
+CREATE TABLE $_ (id int);
+CREATE SUBSCRIPTION $_ CONNECTION 'host=db4 dbname=postgres' PUBLICATION $_ WITH (copy_data = false);
+EACH
 }
 
-sub log_of { return $hosts->run($_[0], "cat /var/log/postgresql/postgresql-$major-main.log")->{text}; }
-
-sub wait_for {
-    my ($host, $query, $expected, $what) = @_;
-    my ($deadline, $found) = (time + scaled(90));
-    sleep 0.2 while ($found = psql($host, $query)) !~ $expected && time < $deadline;
-    return like($found, $expected, $what) || BAIL_OUT(log_of($host));
+# Its settings, login rules, shared configuration and roles. Only the README lists the peers, and only it has
+# wal_log_hints in postgresql.conf. pg_ha sets the other three as it runs, with random parts.
+sub description_of {
+    my ($host) = @_;
+    return [ split /\n/, psql($host, <<'END') ];
+SELECT name, setting, pending_restart FROM pg_settings
+    WHERE name NOT IN ('pg_ha.peers', 'pg_ha.config_version', 'primary_conninfo', 'synchronous_standby_names');
+SELECT type, database, user_name, address, netmask, auth_method, options, error FROM pg_hba_file_rules;
+SELECT regexp_replace(settings, 'wal_log_hints.*?\n', ''), hba, ident FROM ha_config_current;
+SELECT rolname, rolsuper, rolreplication, rolcanlogin, pg_has_role(oid, 'pg_monitor', 'USAGE'),
+    has_function_privilege(oid, 'pg_read_binary_file(text)', 'EXECUTE') FROM pg_roles ORDER BY 1;
+END
 }
 
-sub append_to { return PgHaCluster::append($hosts->path($_[0], "/etc/postgresql/$major/main/$_[1]"), "$_[2]\n"); }
+sub warnings_in { return [ $_[0] =~ /^(?:WARNING: .*| {4}the programs, .*)/mg ]; }
 
-sub follow_hint {
-    my ($host, $call, $cause) = @_;
-    my $answer = psql($host, "BEGIN; CREATE EXTENSION pg_ha; SELECT $call; ROLLBACK;");
-    like($answer, qr/ERROR: .*: \Q$cause\E/, "$host: $cause");
-    my ($line) = $answer =~ /^HINT: .*restart the server: (.*)$/m or BAIL_OUT($answer);
-    append_to($host, 'postgresql.conf', $line);
-    return is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "... and it restarts with the hint's line");
+# After the loss of db1.
+sub site_works {
+    wait_for('db2', "SELECT name FROM ha_status() WHERE is_primary", qr/\Adb[23]$/, 'a standby takes over');
+    my $login = 'host=db2,db3 user=app password=secret dbname=postgres target_session_attrs=read-write';
+    my $query = q{SELECT 'audited', current_setting('shared_buffers'), current_setting('work_mem')};
+    wait_until('db2', sub { $hosts->run('db2', qq{psql -XAt '$login' -c "$query"})->{text} },
+        qr/\Aaudited\|20MB\|5MB$/, "the application logs in there, and has db1's settings");
+    my ($primary) = psql('db2', 'SELECT name FROM ha_status() WHERE is_primary') =~ /(\w+)/;
+    like(log_of($primary), qr/Query Text: SELECT 'audited'/, 'the library logs its query');
+    wait_for($primary, "SELECT pg_switch_wal(), pg_ls_dir('/mnt/backups')", qr/\|$primary$/m, 'WAL is archived');
+    psql('db4', join '', map {"INSERT INTO $_ VALUES (1);"} @feeds);
+    wait_for($primary, 'SELECT count(*) FROM ' . join(', ', @feeds), qr/\A1$/, 'all subscriptions deliver');
+    return wait_for($primary, <<'END', qr/Workers Launched: 4/, 'a query gets its parallel workers');
+SET max_parallel_workers_per_gather = 4; SET parallel_setup_cost = 0; SET parallel_tuple_cost = 0;
+CREATE TABLE IF NOT EXISTS wide WITH (parallel_workers = 4) AS SELECT generate_series(1, 10000);
+EXPLAIN ANALYZE SELECT count(*) FROM wide;
+END
 }
 
-my %forgotten = (db1 => qr/^\S*listen_addresses.*/m, db2 => qr/^pg_ha[.]listen_addresses.*/m, db3 => qr/(?!)/);
-for my $host (qw(db1 db2 db3)) {
-    $hosts->build($host, $major, $host eq 'db1' ? 'first' : 'other');
-    if ($host eq 'db1') {
-        append_to($host, 'postgresql.conf', "shared_preload_libraries = 'auto_explain'\nshared_buffers = 20MB");
-        append_to($host, 'postgresql.conf', "auto_explain.log_min_duration = '1min'");
-        append_to($host, 'pg_hba.conf', 'host all app samenet scram-sha-256');
-    }
-    append_to($host, 'postgresql.conf', PgHaManual::settings_of(@section) =~ s/$forgotten{$host}//gr);
-    is($hosts->run($host, "systemctl restart $unit")->{status}, 0, "$host restarts with the README's settings");
+build_site('sql');
+for my $host (@members) {
+    my $settings = PgHaManual::settings_of(@section);
+    append_to($host, 'postgresql.conf', $host eq 'db1' ? $settings =~ s/'pg_ha'/'auto_explain, pg_ha'/r : $settings);
+    restart($host);
 }
-follow_hint('db1', 'ha_bootstrap()', "$_ is not set") for qw(listen_addresses pg_ha.listen_addresses);
-follow_hint('db1', 'ha_bootstrap()', 'pg_ha has replaced auto_explain');
-follow_hint('db2', "ha_join('')", 'pg_ha.listen_addresses is not set');
-
-psql('db1', 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
-psql('db1', "CREATE ROLE app LOGIN PASSWORD 'secret'");
 my $output = psql('db1', $on_first);
 my ($invitation) = $output =~ /^(cluster=\S+)$/m or BAIL_OUT($output);
-unlike($output, qr/WARNING|ERROR/, 'the first server lacks nothing');
+unlike($output, qr/ERROR/, 'the first server lacks nothing');
+my %by_sql = (warnings => warnings_in($output));
+like("@{ $by_sql{warnings} }", qr/not copied.*archive_command.*carts/, '... and warns of what a failover loses');
 wait_for('db1', "SELECT ha_is_primary(), current_setting('max_worker_processes')", qr/\At\|16$/, 'it has restarted');
 wait_for('db1', 'SHOW pg_ha.config_version', qr/\A1 /, 'it has shared its configuration');
 
@@ -85,11 +116,10 @@ for my $host (qw(db2 db3)) {
     like($output, qr/^this server \($host\) restarts/m, "$host joins");
     ok($output =~ s/WARNING: .* lose their effect:\n +shared_buffers is '32MB', and will be '20MB'\nHINT//,
         "... and says that db1's value replaces its own");
+    ok($output =~ s/WARNING: .* the site's own archive_command//, '... and that it cannot test the archive');
     unlike($output, qr/WARNING|ERROR|FATAL/, '... without another warning');
 }
-my $is_whole = 'SELECT failover_possible AND voters = 3 AND (SELECT bool_and(in_sync_set AND lag_bytes = 0'
-    . ' AND problem IS NULL) FROM ha_members) FROM ha_cluster';
-wait_for('db1', $is_whole, qr/\At$/, 'the cluster has three voters');
+wait_for('db1', 'SELECT failover_possible, voters FROM ha_cluster', qr/\At\|3$/, 'the cluster has three voters');
 my $crash = q{FROM ha_health WHERE "check" = 'no_restart_after_crash'};
 wait_for('db1', "SELECT problem $crash", qr/\Asystemd does not start/, 'ha_health names what SQL cannot do');
 my ($command) = psql('db1', "SELECT hint $crash") =~ /run: (.*)/;
@@ -99,13 +129,15 @@ for my $host (qw(db1 db2 db3)) {
     like($hosts->run($host, "systemctl show -p Restart $unit")->{text}, qr/on-failure/, '... and changes the unit');
     wait_for($host, "SELECT value, problem $crash", qr/\A0\|$/, '... which ends the problem');
 }
-wait_for('db1', $is_whole, qr/\At$/, 'the cluster is still whole');
+wait_until_whole('the cluster is whole');
 manual_shows('README.md', qr/in_sync_set/, psql('db1', $status, ''));
 is($hosts->run($_, "systemctl show -p MainPID $unit")->{text}, $pid{$_}, "systemd saw no restart of $_")
     for qw(db2 db3);
 is(psql($_, 'SHOW shared_preload_libraries'), "auto_explain, pg_ha\n", "$_ has db1's libraries") for qw(db1 db2 db3);
 is(psql($_, 'SHOW max_worker_processes; SHOW max_wal_senders; SHOW max_replication_slots'), "16\n16\n18\n",
     "$_ has the limits that create gives") for qw(db1 db2 db3);
+
+$by_sql{$_} = description_of($_) for @members;
 
 my $doctor = $hosts->run('db2', 'pg_hactl doctor')->{text};
 like($doctor, qr/^ok +rewind /m, 'doctor runs its checks');
@@ -117,15 +149,11 @@ psql('db1', 'INSERT INTO orders VALUES (101)');
 $hosts->run('db1', 'pkill -STOP -f "walsender"');
 psql('db1', 'SET synchronous_commit = local; INSERT INTO orders SELECT generate_series(1000, 200000)');
 $hosts->power_off('db1');
-wait_for('db2', "SELECT name FROM ha_status() WHERE is_primary", qr/\Adb[23]$/, 'a standby takes over');
-my $as_app = q{psql -XAt 'host=db2,db3 user=app password=secret dbname=postgres target_session_attrs=read-write'};
-my ($deadline, $answer) = time + scaled(30);
-sleep 0.2 while ($answer = $hosts->run('db2', "$as_app -c 'SELECT user'")->{text}) ne "app\n" && time < $deadline;
-is($answer, "app\n", 'the application logs in there');
+site_works();
 is(psql($_, 'SHOW shared_buffers; SHOW auto_explain.log_min_duration'), "20MB\n1min\n", "$_ has db1's settings")
     for qw(db2 db3);
 $hosts->boot('db1');
-wait_for('db1', $is_whole, qr/\At$/, 'db1 rejoins');
+wait_until_whole('db1 rejoins');
 like(log_of('db1'), qr/rewound to db[23]'s history/, '... by a rewind');
 is(psql($_, 'SELECT count(*) FROM orders'), "101\n", "$_ has the acknowledged rows") for qw(db1 db2 db3);
 is(join("\n", $hosts->startup_warnings), '', 'no recovery has warned');
@@ -140,4 +168,21 @@ is($state, "/var/lib/postgresql/$major/main.pg_ha", "a new server names a former
 $hosts->run('db3', "systemctl stop $unit; cd /var/lib/postgresql/$major/main && rm -rf pg_ha.echo standby.signal"
     . " $state; systemctl start $unit");
 is(psql('db3', 'CREATE EXTENSION pg_ha'), '', '... and that hint works');
+end_short_form();
+
+build_site('pg_hactl');
+is_deeply(warnings_in($hosts->run('db1', 'pg_hactl create --restart')->{text}), $by_sql{warnings},
+    'create gives the same warnings');
+is($hosts->run($_, 'pg_hactl join db1')->{status}, 0, "$_ joins with pg_hactl") for qw(db2 db3);
+wait_until_whole('the cluster has three voters');
+for my $host (@members) {
+    my %excess;
+    my $by_command = description_of($host);
+    $excess{$_}++ for @{ $by_sql{$host} };
+    $excess{$_}-- for @$by_command;
+    is_deeply($by_command, $by_sql{$host}, "$host is as SQL has made it")
+        or diag(map { ($excess{$_} > 0 ? 'SQL' : 'pg_hactl') . ": $_\n" } grep { $excess{$_} } sort keys %excess);
+}
+$hosts->power_off('db1');
+site_works();
 done_testing();

@@ -2,6 +2,7 @@
 //
 // The subcommands that ha_invite() and ha_join() run (src/server/session/join.cpp), so that both use the checks and
 // settings of create and join. They run as the server's user, and must not depend on a superuser's login to it.
+#include "cli/cluster/unlogged_tables.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
@@ -9,14 +10,17 @@
 #include "create.hpp"
 #include "driver/password_file.hpp"
 #include "driver/rejoin_journal.hpp"
+#include "former_manager.hpp"
 #include "join.hpp"
 #include "member/user_data.hpp"
 #include "net/addresses.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/strings.hpp"
 #include "own_address.hpp"
 #include "set_aside.hpp"
 #include "shared_config.hpp"
+#include "site_differences.hpp"
 
 #include <cstdlib>
 #include <ctime>
@@ -58,18 +62,33 @@ void write_first_settings(const LocalServer &server, const std::string &conninfo
         std::cerr << "A member needs these lines in postgresql.conf, and a restart:\n" << edit_settings("", missing);
 }
 
-// One line for each network, whether it is new or this server had it already.
-void print_rules_to_share(const FirstLogin &login, const std::vector<std::string> &networks) {
+// As create does. The server may refuse the login that the last two need.
+void warn_of_site(const LocalServer &server) {
+    warn_of_what_stays(server, has_configuration_outside(server));
+    Refusals().check([&] {
+        Session session = superuser_session(server);
+        warn_of_unlogged_tables(session);
+        warn_of_logical_slots(session);
+    });
+}
+
+// One line for each network, whether it is new or this server had it already. The server may log these lines, and
+// other options than clientcert can contain a password.
+std::string rules_to_share(const FirstLogin &login, const std::vector<std::string> &networks) {
     const HbaRules rules = read_hba_rules(login.hba.file);
+    const auto is_harmless = [](const std::string &option) { return option.starts_with("clientcert="); };
+    std::string lines;
     for (const std::string &network : networks) {
         const auto found = std::ranges::find_if(rules, [&](const HbaRule &rule) {
             return rule.address == network && rule.users == HbaField{login.role} && rule.method != "reject";
         });
-        if (found == rules.end())
-            continue;
-        const std::string block = members_block({*found});
-        std::cout << "rule: " << block.substr(block.find('\n') + 1);
+        if (found != rules.end() && std::ranges::all_of(found->options, is_harmless))
+            lines += "rule: " + os::lines_of(members_block({*found})).back() + "\n";
+        else
+            std::cerr << "WARNING:  only this server admits members from " << network
+                      << "\nHINT:  Repeat this call on each member.\n";
     }
+    return lines;
 }
 
 int prepare_invitation(const LocalServer &server, const std::vector<std::string> &networks, bool is_first,
@@ -91,13 +110,14 @@ int prepare_invitation(const LocalServer &server, const std::vector<std::string>
         invitation.password = member.password();
     }
     invitation.has_tls = Conninfo(is_first ? login.conninfo : present).get("channel_binding") == "require";
+    if (is_first && present.empty())
+        warn_of_site(server);
     if (creates_login || (is_first && login.conninfo != present))
         write_first_settings(server, login.conninfo, adds_needs);
     if (login.hba.is_needed())
         write_configuration(login.hba.file, login.hba.text());
-    std::cout << to_text(invitation) << "\n";
-    if (!is_first)
-        print_rules_to_share(login, networks);
+    const std::string rules = is_first || networks.empty() ? "" : rules_to_share(login, networks);
+    std::cout << to_text(invitation) << "\n" << rules;
     return exit_done;
 }
 

@@ -319,7 +319,9 @@ Datum ha_invite(PG_FUNCTION_ARGS) {
     if (char *end = strrchr(output, '\n')) {
         *end = '\0';
         invitation = end + 1;
-        ereport(WARNING, (errmsg_internal("%s", output)));
+        constexpr std::string_view label = "WARNING:  ";
+        const char *warnings = output + (std::string_view(output).starts_with(label) ? label.size() : 0);
+        ereport(WARNING, (errmsg_internal("%s", warnings)));
     }
     if (rules[0] != '\0')
         share_member_rules(rules, extension_schema(fcinfo));
