@@ -111,7 +111,9 @@ is_refused(join_statement($cluster, "${invitation}0"), 'password authentication 
 my $sparse = $cluster->data('london') . '/base/1/99999';
 $cluster->must_run('truncate', '-s', '8T', $sparse);
 is_refused($join, 'not enough space.*HINT:  For --tablespace-mapping, run "pg_hactl join"', 'too little disk space');
+my @before_command = psql('paris', 'postgres', $join) =~ /"pg_hactl join" after (.*) and (\w+),/;
 unlink $sparse;
+is_refused("SELECT ha_join(repeat('x', 200000))", 'an argument is too long', 'a huge argument');
 
 chmod 0400, $cluster->data('paris') . '/postgresql.auto.conf';
 is_refused($join, 'cannot write .*postgresql.auto.conf', 'a configuration file that it could not write');
@@ -183,6 +185,11 @@ unlike(PgHaCluster::read_file($cluster->state_directory('paris') . '/rejoin'), $
 $cluster->init('rome');
 $cluster->write_node_settings('rome', map { $_ => undef } qw(pg_ha.listen_addresses pg_ha.advertise_address));
 start_empty_server($cluster, 'rome');
+psql('rome', 'postgres', 'SELECT', @before_command);
+my (undef, @planned) = PgHaCluster::run_command(60, "$cluster->{bindir}/pg_hactl", qw(join 127.0.0.1:1 --dry-run),
+    '--invitation', '/dev/null', '-D', $cluster->data('rome'));
+like("@planned", qr/\A(?!.*holds data).*invalid invitation/s, 'the hint for --tablespace-mapping works');
+psql('rome', 'postgres', 'CREATE EXTENSION IF NOT EXISTS pg_ha');
 like(psql('rome', 'postgres', 'SELECT ha_bootstrap()'), qr/\AERROR: .*is in a cluster already/s,
     'a server with a name of its own starts no second cluster');
 psql('rome', 'postgres', q{ALTER SYSTEM SET pg_ha.peers = ''}, 'SELECT pg_reload_conf()');

@@ -88,6 +88,8 @@ void begin_setup_call() {
 
 // The refusals are those of pg_hactl, and some name its options. Empty if `refusal` names none.
 const char *hint_for_options(const char *refusal) {
+    static constexpr const char *use_command = // it takes the extension's files for data
+        "run \"pg_hactl join\" after DROP EXTENSION pg_ha and CHECKPOINT, because SQL has no such parameter";
     static constexpr std::pair<const char *, const char *> replacements[] = {
         {"--node-name", "set pg_ha.node_name in postgresql.conf, and restart the server"},
         {"--advertise-address", "set pg_ha.advertise_address in postgresql.conf, and restart the server"},
@@ -95,8 +97,8 @@ const char *hint_for_options(const char *refusal) {
         {"--peer-port", "set pg_ha.port in postgresql.conf, and restart the server"},
         {"--http-port", "set pg_ha.http_port in postgresql.conf, and restart the server"},
         {"-c ", "put the setting into postgresql.conf, and restart the server"},
-        {"--source", "run \"pg_hactl join\", because SQL has no such parameter"},
-        {"--tablespace-mapping", "run \"pg_hactl join\", because SQL has no such parameter"},
+        {"--source", use_command},
+        {"--tablespace-mapping", use_command},
     };
     const char *hint = "";
     for (const auto &[option, advice] : replacements)
