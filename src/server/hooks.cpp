@@ -136,6 +136,7 @@ void on_log_message(ErrorData *message) {
         message->output_to_server = false;
         return;
     }
+    hint_at_extension(message);
     if (log_without_invitation(message, on_log_message)) // before other libraries see it
         return;
     explain_end_of_session(message);

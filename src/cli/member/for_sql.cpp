@@ -47,12 +47,14 @@ void require_server(const CommandLine &line, const LocalServer &server) {
 
 // ---- ha_invite() ----
 
-// The server has no restart ahead, so a setting that needs one is left to the user.
+// A restart lies ahead only with `adds_needs`. Otherwise a setting that needs one is left to the user.
 void write_first_settings(const LocalServer &server, const std::string &conninfo, bool adds_needs) {
     Settings settings = adds_needs && !has_needs_already(server) ? limits_with_needs(settings_of(server)) : Settings{};
     Settings missing = common_settings(overlay(settings, settings_of(server)));
     settings["pg_ha.replication_conninfo"] = conninfo;
     settings.insert(missing.extract("wal_keep_size"));
+    if (adds_needs)
+        settings.insert(missing.extract("wal_log_hints"));
     const std::string file = server.directory + "/postgresql.auto.conf";
     write_configuration(file, edit_settings(os::read_for_edit(file), missing_settings(server, settings)));
     // A member has no default address, and would go on advertising localhost.
@@ -166,6 +168,15 @@ RejoinJournal journal_of_join(const JoinRequest &request, const Invitation &invi
     return journal;
 }
 
+// As after a first ha_invite() without ha_restart(). The new member starts with those values.
+void warn_of_pending_restart(Session &source) {
+    const std::string names = source.value("SELECT pg_catalog.string_agg(name, ', ' ORDER BY name)"
+                                           " FROM pg_catalog.pg_settings WHERE pending_restart");
+    if (!names.empty())
+        std::cerr << "WARNING:  " << source.conninfo().get("host") << " needs a restart for " << names
+                  << "\nHINT:  Run this there: SELECT ha_restart();\n";
+}
+
 int prepare_join(const JoinRequest &request) {
     const LocalServer &server = request.server;
     const char *variable = std::getenv("PG_HA_INVITATION");
@@ -187,6 +198,7 @@ int prepare_join(const JoinRequest &request) {
         refusals.add(Failure("no valid host was given", "List the members in pg_ha.peers, or pass one to ha_join()."));
     refusals.check([&] { options.own_invitation = parse_invitation(text); });
     const auto request_clone = [&](NewServer &member, const HbaChange &hba) {
+        warn_of_pending_restart(*member.source.session);
         member.to_write.erase("pg_ha.state_directory"); // it was only to keep the primary's value out
         write_rejoin_journal(server.state_directory(),
                              journal_of_join(request, options.own_invitation.value(), member, hba));

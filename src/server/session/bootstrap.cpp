@@ -11,6 +11,7 @@
 #include "net/addresses.hpp"
 #include "net/runtime.hpp"
 
+#include "join.hpp"
 #include "orders.hpp"
 #include "shared/entry.hpp"
 #include "shared/errcodes.hpp"
@@ -54,8 +55,6 @@ void check_preconditions() {
 
 // A line that was appended for pg_ha replaces the site's list, which stops its jobs and its auditing without a message.
 void check_site_libraries() {
-    if (guc_replication_conninfo[0] != '\0') // pg_hactl or an administrator has set this server up
-        return;
     SPI_connect();
     const char *dropped = first_value("SELECT setting FROM pg_catalog.pg_file_settings WHERE name = 'shared_preload_libraries'"
                                       " AND setting <> '' AND pg_catalog.strpos(setting, 'pg_ha') = 0"
@@ -97,9 +96,12 @@ PG_FUNCTION_INFO_V1(ha_bootstrap);
 Datum ha_bootstrap(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     check_preconditions();
+    if (guc_replication_conninfo[0] == '\0') { // otherwise pg_hactl or an administrator has set this server up
+        require_known_settings("bootstrap a cluster");
+        check_site_libraries();
+    }
     require_listening("bootstrap a cluster", "listen_addresses");
     require_listening("bootstrap a cluster", "pg_ha.listen_addresses");
-    check_site_libraries();
     check_peers();
     store_default_identity();
     const Reply reply = ask_node_worker(mailbox::Bootstrap{});

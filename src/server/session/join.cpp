@@ -254,6 +254,7 @@ void require_may_join() {
     if (RecoveryInProgress())
         ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("cannot join a cluster on a standby"),
                         errhint("\"pg_hactl join\" adds a standby of the cluster, which keeps its data.")));
+    require_known_settings("join a cluster");
     require_listening("join a cluster", "pg_ha.listen_addresses"); // the join itself sets listen_addresses
     if (is_join_requested())
         ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("this server is about to join a cluster already")));
@@ -264,6 +265,28 @@ void require_may_join() {
 }
 
 } // namespace
+
+// PostgreSQL only logs a warning at its start, and other errors would ask for a line that the user sees in the file.
+void require_known_settings(const char *action) {
+    SPI_connect();
+    const char *unknown = first_value("SELECT pg_catalog.format('%s, in line %s of %s', name, sourceline, sourcefile)"
+                                      " FROM pg_catalog.pg_file_settings WHERE name ~* '^pg_ha[.]'"
+                                      " AND pg_catalog.current_setting(name, true) IS NULL");
+    if (unknown[0] != '\0')
+        ereport(ERROR, (errcode(errcode_not_configured), errmsg("cannot %s: there is no setting %s", action, unknown),
+                        errhint("Correct or remove that line, and restart the server.")));
+    SPI_finish();
+}
+
+// No catalog can be read during an error, and only the function's name is the same in each language.
+void hint_at_extension(ErrorData *message) {
+    if (message->sqlerrcode != ERRCODE_UNDEFINED_FUNCTION || message->message == nullptr)
+        return;
+    for (const char *call : {"ha_bootstrap()", "ha_invite()", "ha_join(unknown)", "ha_status()"})
+        if (strstr(message->message, call) != nullptr)
+            message->hint = pstrdup("If this database lacks the extension, run CREATE EXTENSION pg_ha; otherwise add "
+                                    "the extension's schema to the function's name.");
+}
 
 [[gnu::hot]] void join_at_transaction_end(XactEvent event) {
     if (join_call == JoinCall::none ||

@@ -14,4 +14,10 @@ namespace pg_ha {
 void join_at_transaction_end(XactEvent event);
 void join_at_subtransaction_end(SubXactEvent event, SubTransactionId own);
 
+// Raises an ERROR if a configuration file has a setting with pg_ha's prefix that does not exist.
+void require_known_settings(const char *action);
+
+// Replaces the hint of PostgreSQL's error for a function of the setup, if the database has none of that name.
+void hint_at_extension(ErrorData *message);
+
 } // namespace pg_ha
