@@ -232,6 +232,7 @@ SKIP: {
     $cluster->adopt($primary);
     is($cluster->wait_primary, $primary, '... restart the primary');
     $ctl->comes_to_say(0, qr{^elections go on$}, '... resume', 'resume', '-d', $all);
+    like(($ctl->run('status', '-d', $all))[1], qr{\A\w+: primary $primary(?!.*from $primary to $primary)}s, '... which is no failover');
     is($cluster->sql($primary, q{SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical'}), 'feed', '... and the slot is there');
     $cluster->sql($primary, q{SELECT pg_drop_replication_slot('feed')});
     $_->end for @full;

@@ -38,6 +38,7 @@ $cluster->poll('london', 'SELECT failover_possible, voters FROM ha_cluster', 't|
 $cluster->until_true(60, 'status says healthy from each of them', sub { !grep { ($ctl->run('status', '-d', $ctl->conninfo($_)))[0] } @three });
 $ctl->comes_to_say(0, qr{^healthy: primary london, term \d+, 3 voters.*^NAME .*^london .* primary .*^paris .* standby .*^rome .* standby }ms,
     'three are healthy', 'status', '-d', $all);
+$ctl->comes_to_say(0, qr{\A(?!.*follows london)}s, 'no note repeats the table', 'status', '-d', $all);
 my $settled = $ctl->comes_to_say(0, qr{(?:voter, sync.*){3}}s, 'all are in the sync set', 'status', '-d', $all);
 manual_shows($_, qr/^healthy/, $settled) for qw(README.md docs/administration.md);
 my $json = decode_json($ctl->comes_to_say(0, qr{^\{.*\}$}s, '--json', 'status', '--json', '-d', $all));

@@ -96,6 +96,8 @@ std::string format_members(const View &view) {
 // The progress of a rejoin or a removal is current although its member is down: the primary reports it.
 std::string note_of(const Answer &members, std::size_t row) {
     const std::string reason = members.text(row, "reason");
+    if (members.is_true(row, "streaming") && reason == "follows " + elected_as(members, "primary")) // the table shows that
+        return "";
     const bool current = is_alive(members, row) ? members.text(row, "role") != "deposed"
                                                 : has_reason(members, row, Reason::rejoining) || has_reason(members, row, Reason::removal_planned) ||
                                                       has_reason(members, row, Reason::link_refused);
@@ -166,7 +168,7 @@ View look_at_one(Session &session, const std::string &schema) {
         view.troubles_json = session.value("SELECT coalesce(pg_catalog.json_agg(h), '[]') " + troubles);
     }
     view.last_failover = session.try_ask("SELECT *, at::timestamptz(0) AS moment, date_trunc('second', now() - at) AS age, row_to_json(f) AS json FROM " + schema +
-                                         "ha_failovers f WHERE cause_code IS DISTINCT FROM 'switchover' ORDER BY at DESC LIMIT 1")
+                                         "ha_failovers f WHERE cause_code IS DISTINCT FROM 'switchover' AND old_primary <> new_primary ORDER BY at DESC LIMIT 1")
                              .value_or(Answer({}, {}));
     view.verdicts = read_verdicts(session, schema);
     view.backups = read_backup_summary(session, schema + "ha_backups");
