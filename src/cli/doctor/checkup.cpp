@@ -96,7 +96,9 @@ void check_overridden(const ServerFacts &server, Report &report) {
             others += "\n    " + line.name + " in " + line.place + ", by " + (line.next_in_file.empty() ? line.later_place : line.next_in_file);
     }
     if (!others.empty())
-        report.note("On " + server.name + ", these lines are overridden:" + others);
+        report.note("On " + server.name + ", these lines have no effect, because the second place has another value. Remove them, or change the value "
+                                          "there; for pg_ha.cluster.conf, with pg_hactl config set:" +
+                    others);
 }
 
 // Reports every problem of ha_health, also of later releases, unless doctor has a check of its own for it.
