@@ -30,6 +30,7 @@ sub commits_continue {
 }
 
 run_container('london', 'london');
+$cluster->wait_log('london', qr/starting PostgreSQL/, 'the server of the setup has ended', 0, 120);
 $cluster->poll('london', 'SELECT ha_is_primary()', 't', 'one container is a cluster', 120);
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
 $ledger->start('london');
