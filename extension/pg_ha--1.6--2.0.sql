@@ -8,9 +8,11 @@
 
 /* No DDL command adds an OUT parameter. The function and the view keep their OIDs and privileges. */
 UPDATE pg_catalog.pg_proc
-SET proargnames = pg_catalog.array_cat(proargnames, '{apply_delay_seconds,awaits_apply_delay}'::pg_catalog.text[]),
-    proargmodes = pg_catalog.array_cat(proargmodes, '{o,o}'::pg_catalog."char"[]),
-    proallargtypes = pg_catalog.array_cat(proallargtypes, '{float8,bool}'::pg_catalog.regtype[]::pg_catalog.oid[])
+SET proargnames = pg_catalog.array_cat(
+        proargnames, '{apply_delay_seconds,awaits_apply_delay,cache_warm_ratio,cache_pending_bytes}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o,o,o,o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(
+        proallargtypes, '{float8,bool,float8,int8}'::pg_catalog.regtype[]::pg_catalog.oid[])
 WHERE oid OPERATOR(pg_catalog.=) 'ha_resource_status()'::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_resources AS SELECT * FROM ha_resource_status();
 

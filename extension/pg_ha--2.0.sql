@@ -163,7 +163,8 @@ CREATE FUNCTION ha_resource_status(
     OUT archive_failure_seconds bigint, OUT last_backup_time timestamptz, OUT pending_restart boolean,
     OUT server_version bigint, OUT pg_ha_version bigint, OUT config_version bigint, OUT config_drift boolean,
     OUT second_copied_segments bigint, OUT second_copy_failures bigint, OUT running_backup_seconds bigint,
-    OUT apply_delay_seconds double precision, OUT awaits_apply_delay boolean) RETURNS SETOF record
+    OUT apply_delay_seconds double precision, OUT awaits_apply_delay boolean,
+    OUT cache_warm_ratio double precision, OUT cache_pending_bytes bigint) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 3;
 COMMENT ON FUNCTION ha_resource_status() IS 'Internal: read the view ha_resources instead';
 CREATE VIEW ha_resources AS SELECT * FROM ha_resource_status();

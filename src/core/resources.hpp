@@ -44,8 +44,10 @@ enum class Resource : std::uint8_t {
     backup_seconds,
     apply_delay,
     awaits_apply_delay,
+    cache_warm,
+    cache_pending,
 };
-inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::awaits_apply_delay) + 1;
+inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::cache_pending) + 1;
 
 enum class ResourceType : std::uint8_t {
     real,
@@ -100,6 +102,8 @@ inline constexpr std::array<ResourceInfo, resource_count> resource_table = {{
     {"running_backup_seconds", ResourceType::integer, 1, "How long the current scheduled backup has run."},
     {"apply_delay_seconds", ResourceType::real, 1000, "The setting recovery_min_apply_delay of a standby."},
     {"awaits_apply_delay", ResourceType::flag, 1, "1 if a read replica cannot stream before that delay has passed."},
+    {"cache_warm_ratio", ResourceType::ratio, 100, "Share of the primary's working set that a standby has cached."},
+    {"cache_pending_bytes", ResourceType::integer, steps_of_mb, "What a standby is still going to read of that set."},
 }};
 
 // Plain data, fit for shared memory. All zero means that nothing is known.
