@@ -29,13 +29,14 @@ COMMENT ON COLUMN ha_cluster.problems IS 'Why the cluster is not healthy; empty:
 COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first; null: no failover is possible';
 
 UPDATE pg_catalog.pg_proc
-SET proargnames = pg_catalog.array_cat(proargnames, '{problem}'::pg_catalog.text[]),
-    proargmodes = pg_catalog.array_cat(proargmodes, '{o}'::pg_catalog."char"[]),
-    proallargtypes = pg_catalog.array_cat(proallargtypes, '{text}'::pg_catalog.regtype[]::pg_catalog.oid[])
+SET proargnames = pg_catalog.array_cat(proargnames, '{problem,cache_warm_ratio}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o,o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(proallargtypes, '{text,float8}'::pg_catalog.regtype[]::pg_catalog.oid[])
 WHERE oid OPERATOR(pg_catalog.=) 'ha_status()'::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_members AS SELECT * FROM ha_status();
 COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that the member replays next';
 COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
+COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'Share of the primary''s working set that the standby has cached';
 
 CREATE FUNCTION ha_set_replication_tls(step text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;

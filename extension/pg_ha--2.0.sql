@@ -81,8 +81,8 @@ CREATE FUNCTION ha_status(
     OUT lsn pg_lsn, OUT replayed_lsn pg_lsn, OUT lag_bytes bigint, OUT lag interval, OUT streaming boolean,
     OUT in_recovery boolean, OUT last_heard interval, OUT postgres_host text, OUT postgres_port integer,
     OUT peer_host text, OUT peer_port integer, OUT node_id text, OUT incarnation bigint, OUT reason text,
-    OUT http_port integer, OUT zone text, OUT fenced boolean, OUT reason_codes text[], OUT problem text)
-    RETURNS SETOF record
+    OUT http_port integer, OUT zone text, OUT fenced boolean, OUT reason_codes text[], OUT problem text,
+    OUT cache_warm_ratio double precision) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
 COMMENT ON FUNCTION ha_status() IS 'One row per member of the cluster, as this server sees it';
 CREATE VIEW ha_members AS SELECT * FROM ha_status();
@@ -95,6 +95,7 @@ COMMENT ON COLUMN ha_members.fenced IS 'An operator has taken it out of play, wi
 COMMENT ON COLUMN ha_members.reason_codes IS
     'For programs: any of rewinding, recloning, lower_limits, read_replica and removal_planned';
 COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
+COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'Share of the primary''s working set that the standby has cached';
 
 CREATE FUNCTION ha_link_status(
     OUT from_node text, OUT to_node text, OUT rtt interval, OUT last_heard interval, OUT missed integer)

@@ -7,6 +7,7 @@
 //
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
 #include "backup/backup.hpp"
+#include "cache/warmer.hpp"
 #include "config/config.hpp"
 #include "events/tls_files.hpp"
 #include "hooks.hpp"
@@ -134,6 +135,7 @@ void _PG_init(void) {
     plant_from_environment();
 #endif
     backup::define_settings();
+    cache::define_settings();
     config::define_setting();
     define_max_read_age();
     define_removal_timeout();

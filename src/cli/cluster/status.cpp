@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <ctime>
+#include <format>
 #include <iostream>
 #include <ranges>
 #include <set>
@@ -36,7 +37,11 @@ const std::set<std::string> shown_columns = {
     "name", "kind", "role", "liveness", "is_primary", "is_self", "voter",
     "priority", "term", "timeline", "lsn", "replayed_lsn", "lag_bytes", "lag",
     "streaming", "last_heard", "in_recovery", "postgres_host", "postgres_port", "peer_host", "peer_port",
-    "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced", "reason_codes", "problem"};
+    "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced", "reason_codes", "problem",
+    "cache_warm_ratio"};
+
+// A standby with less has a line below the table.
+constexpr double warm_cache_ratio = 0.9;
 
 // Leaves out the checks whose result all members share.
 constexpr const char *about_one_member = " AND \"check\" !~ '^(defects|config_drift|backup_|restor|second_)'";
@@ -149,6 +154,8 @@ std::string format_details(const Answer &members) {
         for (const std::string &column : members.columns())
             if (const auto value = members.get(row, column); value && !value->empty() && !shown_columns.contains(column))
                 line += (line.empty() ? "" : ", ") + column + " " + *value;
+        if (const auto warmth = members.get(row, "cache_warm_ratio"); warmth && std::stod(*warmth) < warm_cache_ratio)
+            line += (line.empty() ? "" : ", ") + std::format("has cached {:.0f} % of the primary's working set", std::stod(*warmth) * 100);
         if (const std::string reason = note_of(members, row); !reason.empty())
             line = reason + (line.empty() ? "" : "; ") + line;
         if (!line.empty())

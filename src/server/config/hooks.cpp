@@ -7,9 +7,9 @@
 #include "admission.hpp"
 #include "lines.hpp"
 #include "logins.hpp"
-#include "peers.hpp"
 #include "preload.hpp"
 #include "rules.hpp"
+#include "shared/member_conninfo.hpp"
 #include "shared/compat.hpp"
 #include "store.hpp"
 

@@ -9,8 +9,6 @@
 
 namespace pg_ha::config {
 
-inline constexpr char peer_application_name[] = "pg_ha_config";
-
 struct Answer {
     MemberRow member;
     std::string text{};

@@ -2,6 +2,7 @@
 //
 // What SQL shows of the cluster's configuration: the history, each member's values, and the row of ha_health. Also
 // ha_config_peer(), by which members ask each other.
+#include "cache/working_set.hpp"
 #include "cluster_events.hpp"
 #include "config.hpp"
 #include "core/short_text.hpp"
@@ -317,6 +318,8 @@ Datum ha_config_peer(PG_FUNCTION_ARGS) {
             answer = answer_events();
         else if (request == "report")
             answer = answer_report();
+        else if (request == "working set")
+            answer = pg_ha::cache::describe_working_set([] { pg_ha::guarded([] { CHECK_FOR_INTERRUPTS(); }); });
         else
             throw Refusal("unknown request " + in_quotes(request), "", "Only members call this function.");
         pg_ha::guarded([&] {

@@ -3,6 +3,7 @@
 // The node worker only copies the finished report out of shared memory, so a slow file system delays no heartbeat.
 #include "resource_watch.hpp"
 
+#include "cache/warmer.hpp"
 #include "checks.hpp"
 #include "core/version.hpp"
 #include "os/descriptor.hpp"
@@ -33,6 +34,7 @@ namespace pg_ha {
 namespace {
 
 constexpr int measure_interval_s = 2;
+constexpr long first_warmth_poll_ms = 50;
 constexpr int backup_search_interval_s = 60;
 static_assert(sample_interval_s % measure_interval_s == 0);
 
@@ -115,13 +117,29 @@ public:
         ResourceReport report = meter_.measure(now);
         add_writes(now, report);
         add_server(report);
-        shared->resources.write({now_ns, report});
+        measured_ = {now_ns, report};
+        shared->resources.write(measured_with_cache());
         if (runs_ % (sample_interval_s / measure_interval_s) == 1 && sample_store() != nullptr)
             record_sample(*sample_store());
         ++runs_;
     }
 
+    // A switchover may be waiting for this value, so it is renewed between the measurements. Returns true until the
+    // cache has been measured.
+    bool run_cache() {
+        warmth_ = cache::keep_warm();
+        shared->resources.write(measured_with_cache());
+        return std::isnan(warmth_.ratio) && !std::isnan(warmth_.pending_bytes);
+    }
+
 private:
+    MeasuredResources measured_with_cache() const {
+        MeasuredResources all = measured_;
+        all.report.set(Resource::cache_warm, warmth_.ratio);
+        all.report.set(Resource::cache_pending, warmth_.pending_bytes);
+        return all;
+    }
+
     struct Writes {
         double at = NAN, lsn = NAN, commits = NAN, commit_seconds = NAN;
     };
@@ -180,6 +198,8 @@ private:
     // The minor release that runs, which may be newer than the headers. The setting exists, so this raises nothing.
     double server_version_ = strtod(GetConfigOption("server_version_num", false, false), nullptr);
 
+    MeasuredResources measured_{};
+    cache::Warmth warmth_;
     unsigned runs_ = 0;
     Writes writes_;
     double last_backup_ = NAN;
@@ -195,17 +215,20 @@ long watch_resources() {
     static uint64 due_ns = 0;
     static bool logged = false;
     const uint64 now = boot_now_ns();
-    if (now >= due_ns) {
+    const bool is_due = now >= due_ns;
+    if (is_due)
         due_ns = now + interval_ns;
-        const Failure failure = run_cpp([now] {
-            static ResourceWatch watch;
+    bool awaits_cache = false;
+    const Failure failure = run_cpp([now, is_due, &awaits_cache] {
+        static ResourceWatch watch;
+        if (is_due)
             watch.run(now);
-        });
-        if (failure.failed && !logged)
-            ereport(LOG, (errmsg("pg_ha: could not measure the host's resources: %s", failure.text)));
-        logged = failure.failed;
-    }
-    return static_cast<long>((due_ns - now) / 1000000) + 1;
+        awaits_cache = watch.run_cache();
+    });
+    if (failure.failed && !logged)
+        ereport(LOG, (errmsg("pg_ha: could not measure the host's resources: %s", failure.text)));
+    logged = failure.failed || (logged && !is_due);
+    return std::min(static_cast<long>((due_ns - now) / 1000000) + 1, awaits_cache ? first_warmth_poll_ms : LONG_MAX);
 }
 
 } // namespace pg_ha

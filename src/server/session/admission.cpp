@@ -27,7 +27,7 @@
 #include "admission.hpp"
 
 #include "config/admission.hpp"
-#include "config/peers.hpp"
+#include "shared/member_conninfo.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "fenced_session.hpp"
 #include "shared/compat.hpp"
@@ -258,7 +258,7 @@ void admission_at_login(Port *port, int status) {
         config::note_password(port);
     if (status != STATUS_OK || !shared || !shared->fence.is_armed() || always_streams())
         return;
-    is_of_member = rewinds(port) || is_member_with(port, config::peer_application_name);
+    is_of_member = rewinds(port) || is_member_with(port, peer_application_name);
     if (rewinds(port)) {
         open_reserved_connections(); // all clients may be waiting for just this server
         hurry_checkpoint_for_rewind();

@@ -118,7 +118,7 @@ bool copy_dirty_page(const RelationFile &file, BlockNumber block, char *into) {
     LWLockAcquire(BufMappingPartitionLock(hash), LW_SHARED);
     const int id = BufTableLookup(&tag, hash);
     LWLockRelease(BufMappingPartitionLock(hash));
-    if (id < 0 || !is_dirty_buffer(id) || !ReadRecentBuffer(locator, MAIN_FORKNUM, block, id + 1))
+    if (id < 0 || !buffer_has(id, BM_DIRTY) || !ReadRecentBuffer(locator, MAIN_FORKNUM, block, id + 1))
         return false;
     LockBuffer(id + 1, BUFFER_LOCK_SHARE);
     memcpy(into, BufferGetPage(id + 1), BLCKSZ);

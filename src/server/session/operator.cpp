@@ -222,12 +222,13 @@ const pg_ha::Snapshot *stop_streams_and_hand_over(const char *target, const char
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
     const char *successor = require_successor(target);
+    const bool has_warmed = warm_before_switchover(successor);
     const bool has_slots = copy_slots_before_switchover(successor);
     const bool is_prepared = checkpoint_before_switchover(successor);
     wait_for_row_locks();
     wait_for_lock_holders();
     // Among equal standbys, the core would choose the one that happens to be ahead by now.
-    if ((is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
+    if ((has_warmed || is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
         target = successor;
     successor = require_successor(target);
     report_lost_slots(slots_missing_on(successor));

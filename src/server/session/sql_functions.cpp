@@ -261,6 +261,10 @@ void add_member(Row *row, const Look *seen, const MemberRow *member) {
     add_bool(row, member->fenced);
     add_codes(row, member->reason_codes);
     add_text(row, current_problem(seen, member->problem));
+    if (const double warmth = member->resources[Resource::cache_warm]; gone || std::isnan(warmth))
+        add_null(row);
+    else
+        add(row, Float8GetDatum(warmth));
 }
 
 // The last verdict of a node worker that has stopped reporting may be wrong by now.

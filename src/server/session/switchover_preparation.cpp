@@ -4,6 +4,7 @@
 // raise_on_failure().
 #include "switchover_preparation.hpp"
 
+#include "cache/warmer.hpp"
 #include "config/server.hpp"
 #include "orders.hpp"
 #include "shared/compat.hpp"
@@ -16,6 +17,7 @@
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "libpq/libpq.h"
 #include "postmaster/bgwriter.h"
 #include "storage/proc.h"
 #include "storage/spin.h"
@@ -38,6 +40,9 @@ constexpr int snapshot_naps_max = 100;
 constexpr int slot_lists_wait_ms = 3000;
 constexpr int consumers_wait_ms = 1000;
 constexpr int exact_copies_wait_ms = 500;
+constexpr int warming_stall_ms = 15000;
+constexpr int warming_notice_ms = 5000;
+constexpr double warm_enough = 0.99;
 constexpr uint64 preparation_lifetime_ns = 1000000000; // so a canceled caller leaves no request behind
 
 // Null if waiting for the successor makes no sense.
@@ -144,7 +149,63 @@ bool is_not_ready_yet(const char *successor) {
     return is_late;
 }
 
+// A standby that warms its cache has no ratio until its first measurement.
+bool is_warming(const MemberRow &member) {
+    const double ratio = member.resources[Resource::cache_warm], pending = member.resources[Resource::cache_pending];
+    return std::isnan(ratio) ? !std::isnan(pending) : pending > 0 && ratio < warm_enough;
+}
+
+// With WARNING, the wait has ended.
+void report_warmth(int level, const MemberRow &successor) {
+    const double ratio = successor.resources[Resource::cache_warm];
+    ereport(level,
+            (level == WARNING ? errmsg("the switchover no longer waits for the cache of %s", successor.name)
+                              : errmsg("the switchover waits for the cache of %s", successor.name),
+             std::isnan(ratio) ? errdetail("It has not measured its cache yet.")
+                               : errdetail("It has %.0f %% of the working set, and %.0f MB left to read.", ratio * 100,
+                                           successor.resources[Resource::cache_pending] / (1 << 20)),
+             level == WARNING ? errhint("Queries may be slow until it has read their data.")
+                              : errhint("To switch over at once, cancel and SET pg_ha.warm_timeout = 0, or add "
+                                        "--accept-cold-cache to pg_hactl.")));
+}
+
+// An operator who has ended the command does not expect a switchover minutes later.
+void end_without_client() {
+    if (MyProcPort != nullptr && !pq_check_connection())
+        ereport(FATAL,
+                (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the switchover ends, because its client is gone")));
+}
+
 } // namespace
+
+// The successor gets no request, because it would then hurry its restartpoints for all this time.
+bool warm_before_switchover(const char *name) {
+    const Snapshot *before = look_at_snapshot();
+    if (std::ranges::none_of(std::span(before->members, before->member_count), is_warming))
+        return false;
+    const TimestampTz since = GetCurrentTimestamp();
+    TimestampTz advanced = since, notice_due = TimestampTzPlusMilliseconds(since, checkpoint_notice_ms);
+    for (double pending = 0;; pause_briefly()) {
+        Snapshot *snapshot = look_at_snapshot();
+        const MemberRow *successor = successor_to_prepare(snapshot, name);
+        if (successor == nullptr || !is_warming(*successor) || cache::switchover_timeout_s == 0)
+            return true;
+        end_without_client();
+        const TimestampTz now = GetCurrentTimestamp();
+        if (const double left = successor->resources[Resource::cache_pending]; std::exchange(pending, left) != left)
+            advanced = now;
+        if (TimestampDifferenceExceeds(since, now, cache::switchover_timeout_s * 1000) ||
+            TimestampDifferenceExceeds(advanced, now, warming_stall_ms) || statement_is_half_over(now)) {
+            report_warmth(WARNING, *successor);
+            return true;
+        }
+        if (now >= notice_due) {
+            report_warmth(NOTICE, *successor);
+            notice_due = TimestampTzPlusMilliseconds(now, warming_notice_ms);
+        }
+        pfree(snapshot);
+    }
+}
 
 bool copy_slots_before_switchover(const char *successor) {
     const auto has_copies = [](const MemberRow &member) {

@@ -6,6 +6,10 @@
 
 namespace pg_ha {
 
+// Waits while the successor reads this server's working set (cache/warmer.hpp), and reports its progress. Returns true
+// if any standby was reading it, so that the standbys are not equally good successors.
+bool warm_before_switchover(const char *successor);
+
 // The primary's checkpoint shortens its restart as a standby. The successor then needs a restartpoint at that
 // checkpoint, or it would hurry its first checkpoint while it serves the clients (manager/first_checkpoint.cpp).
 // Returns true if the successor has finished a restartpoint for this call.

@@ -31,12 +31,20 @@ inline Oid relation_of_file(const RelationLocator &locator) {
 #endif
 }
 
-// It takes no lock, so the answer may be outdated at once.
-inline bool is_dirty_buffer(int id) {
+// Whether the buffer has all of these flags. It takes no lock, so the answer may be outdated at once.
+inline bool buffer_has(int id, uint64 flags) {
 #if PG_VERSION_NUM >= 190000
-    return (pg_atomic_read_u64(&GetBufferDescriptor(id)->state) & BM_DIRTY) != 0;
+    return (pg_atomic_read_u64(&GetBufferDescriptor(id)->state) & flags) == flags;
 #else
-    return (pg_atomic_read_u32(&GetBufferDescriptor(id)->state) & BM_DIRTY) != 0;
+    return (pg_atomic_read_u32(&GetBufferDescriptor(id)->state) & flags) == flags;
+#endif
+}
+
+inline RelationLocator locator_of(const BufferTag &tag) {
+#if PG_VERSION_NUM >= 160000
+    return BufTagGetRelFileLocator(&tag);
+#else
+    return tag.rnode;
 #endif
 }
 

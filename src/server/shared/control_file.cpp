@@ -34,7 +34,7 @@ ControlFileData *control_file = nullptr;
 bool has_many_dirty_buffers() {
     int dirty = 0;
     for (int i = 0; i < NBuffers && dirty <= cheap_checkpoint_buffers; i++)
-        dirty += is_dirty_buffer(i) ? 1 : 0;
+        dirty += buffer_has(i, BM_DIRTY) ? 1 : 0;
     return dirty > cheap_checkpoint_buffers;
 }
 

@@ -8,6 +8,9 @@
 
 namespace pg_ha {
 
+// Of the sessions in which members call ha_config_peer().
+inline constexpr char peer_application_name[] = "pg_ha_config";
+
 // Returns the numeric address at which a member with this host name answers on pg_ha.port, or "".
 std::string linked_address(const std::string &host);
 
