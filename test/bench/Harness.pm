@@ -55,10 +55,10 @@ sub enter {
     return guard($dir);
 }
 
-# Kills all that was started for the cluster in this directory.
+# Kills all that was started for the cluster in this directory.  Helpers that are root (PgHaRoot) stay.
 sub end_all {
     my ($cluster_dir) = @_;
-    my @started = grep { $_ != $$ && $_ != getppid } PgHaCluster::family(getppid);
+    my @started = grep { $_ != $$ && $_ != getppid && kill 0, $_ } PgHaCluster::family(getppid);
     kill 'KILL', @started;
     sleep 0.05 while grep { PgHaCluster::is_running($_) } @started;
     PgHaCluster::remove_shared_memory($_) for glob "$cluster_dir/*/data";

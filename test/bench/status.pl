@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Measures ha_status() in a cluster with many members, and how soon it names a missing extension at a site with many
-# databases. Started by scripts/bench status.
+# databases, and the traffic between members. Started by scripts/bench status.
 use strict;
 use warnings;
 use FindBin;
@@ -50,14 +50,42 @@ sub query_cpu_time {
     return ($after - $before) / 500 / 1e6;
 }
 
-sub measure_query {
+sub three_servers {
     my $cluster = PgHaCluster->new(files => ['pg_ha_witness'], more_ports => $members - 3, limit => 900);
     $cluster->start_all;
-    for my $name (map { "witness$_" } 4 .. $members) {
+    return $cluster;
+}
+
+sub add_witnesses {
+    my ($cluster, $size) = @_;
+    for my $name (map { "witness$_" } $cluster->sql('london', 'SELECT count(*) + 1 FROM ha_status()') .. $size) {
         add_witness($cluster, $name);
         start_witness($cluster, $name);
     }
-    $cluster->poll('london', q{SELECT count(*) FROM ha_status() WHERE liveness = 'alive'}, $members, 'all have joined');
+    return $cluster->poll('london', q{SELECT count(*) FROM ha_status() WHERE liveness = 'alive'}, $size, 'all have joined');
+}
+
+# All bytes on the loopback device of this network namespace, with the headers of IP, in kB a second.
+sub traffic {
+    my $sent = sub { PgHaCluster::read_file('/proc/self/net/dev') =~ /lo: *(\d+)/ ? $1 : die "no loopback device\n" };
+    my ($before, $begun) = ($sent->(), time);
+    sleep 10;
+    return ($sent->() - $before) / 1000 / (time - $begun);
+}
+
+sub measure_traffic {
+    my $cluster = three_servers();
+    for my $size (grep { $_ <= $members } 3, 5, 9, 17, 32) {
+        add_witnesses($cluster, $size);
+        sleep 3;
+        report("traffic of $size idle members", 'kB/s', map { traffic() } 1 .. $rounds);
+    }
+    return $cluster->end;
+}
+
+sub measure_query {
+    my $cluster = three_servers();
+    add_witnesses($cluster, $members);
     report("ha_status() with $members members", 'ms', map { query_time($cluster) } 1 .. $rounds);
     report('its CPU time', 'ms', map { query_cpu_time($cluster) } 1 .. $rounds);
     return $cluster->end;
@@ -97,6 +125,6 @@ sub measure_extension {
     return $cluster->end;
 }
 
-my %parts = (query => \&measure_query, extension => \&measure_extension);
+my %parts = (query => \&measure_query, extension => \&measure_extension, traffic => \&measure_traffic);
 $parts{ $ARGV[0] }->();
 done_testing();

@@ -58,10 +58,11 @@ sub initdb {
 
 # ---- processes --------------------------------------------------------------------------------------------------
 
-# In the node's directory; its output goes to the node's log.  It becomes a child of the guard (test/bench/Harness.pm).
+# In the node's directory, and after the words of its `prefix`; its output goes to the node's log.  It becomes a child of the guard (test/bench/Harness.pm).
 sub spawn {
     my ($self, $node, $name, @command) = @_;
-    $node->{services}{$name} = PgHaRoot::spawn_here("$node->{dir}/$name.log", 'sh', '-c', 'cd "$0" && exec "$@"', $node->{dir}, @command);
+    $node->{services}{$name} = PgHaRoot::spawn_here("$node->{dir}/$name.log", 'sh', '-c', 'cd "$0" && exec "$@"', $node->{dir},
+        @{ $node->{prefix} // [] }, @command);
 }
 
 # On no node's host.  Returns its pid.
