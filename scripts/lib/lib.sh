@@ -214,14 +214,14 @@ use_own_libraries() {
         patchelf --set-interpreter "$libraries/${loader##*/}" --force-rpath --set-rpath "$libraries" "$2"
 }
 
-# take_program RELEASE FILE: puts this program of that release of Debian first in PATH, with its own libraries in $dir. Its
-# package has the same name.
+# take_program RELEASE FILE [PACKAGE]: puts this program of that release of Debian first in PATH, with its own libraries in
+# $dir. By default, its package has the same name.
 take_program() {
     local program=${2##*/}
     local prefix=$dir/$program-$1
     if [ ! -x "$prefix/path/$program" ]; then
         rm -rf "$prefix"
-        run_logged "$program" unpack_from_debian "$1" "$prefix" install --download-only --no-install-recommends "$program" &&
+        run_logged "$program" unpack_from_debian "$1" "$prefix" install --download-only --no-install-recommends "${3:-$program}" &&
             use_own_libraries "$prefix" "$prefix$2" &&
             install -D "$prefix$2" "$prefix/path/$program" || return 1
     fi

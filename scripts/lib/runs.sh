@@ -163,11 +163,22 @@ prepare_upgrade() {
     [ -z "$pg_origin" ] || take_newer_pgbackrest >&2 || die 2 "there is no pgBackRest for PostgreSQL $pg_version"
 }
 
-# Debian 12's PgBouncer does not track prepared statements.
-take_pgbouncer() {
+# take_peer FILE [PACKAGE]: the benchmarks compare with the programs of Debian 13. Call these functions after prepare.
+take_peer() {
     packages+=(patchelf)
     need_packages
-    take_program trixie /usr/sbin/pgbouncer || die 2 "could not get PgBouncer from Debian 13"
+    take_program trixie "$@" || die 2 "could not get ${1##*/} from Debian 13"
+}
+
+take_pgbouncer() { take_peer /usr/sbin/pgbouncer; }
+
+# Patroni is pure Python. It runs with this system's interpreter, libraries and etcd.
+take_patroni() {
+    local prefix=$dir/patroni-trixie
+    need_patroni
+    run_logged patroni unpack_from_debian trixie "$prefix" download patroni ||
+        die 2 "could not get patroni from Debian 13"
+    export PATH=$prefix/usr/bin:$PATH PYTHONPATH=$prefix/usr/lib/python3/dist-packages
 }
 
 # allow_clients OPTION: the router reserves two open files for each client.

@@ -36,7 +36,7 @@ END
     return start_one($cluster, 'PgBouncer', $port, 'pgbouncer', "$base.ini");
 }
 
-# Sends all reads that it can to the standbys, which follow the primary in the list.
+# The Pgpool-II in PATH. It sends all reads that it can to the standbys, which follow the primary in the list.
 # Its backends end with their clients, as the router's do.
 sub start_pgpool {
     my ($cluster, @servers) = @_;
@@ -64,8 +64,7 @@ pid_file_name = '$dir/pgpool.pid'
 END
     PgHaCluster::append("$dir/pgpool.conf", "$_ = '$dir'\n")    # each version knows some of these
         for qw(socket_dir unix_socket_directories pcp_socket_dir wd_ipc_socket_dir logdir work_dir);
-    return start_one($cluster, 'Pgpool-II', $pgpool, qw(/usr/sbin/pgpool -n -f), "$dir/pgpool.conf",
-        '-F', "$dir/pcp.conf");
+    return start_one($cluster, 'Pgpool-II', $pgpool, qw(pgpool -n -f), "$dir/pgpool.conf", '-F', "$dir/pcp.conf");
 }
 
 sub start_one {

@@ -16,6 +16,7 @@ use Harness;
 use JSON::PP;
 use Round;
 use Template;
+use Versions;
 
 my %class = (pg_ha => 'BusyPgHa', floor => 'Floor', patroni => 'BusyPatroni');
 my $accounts_per_scale = 100_000;
@@ -75,13 +76,14 @@ sub one_round {
 sub one_tool {
     my ($tool) = @_;
     my %state;
+    my %peers = $tool eq 'patroni' ? (versions => versions(qw(Patroni etcd))) : ();
     for my $round (1 .. $option{rounds}) {
         for my $fault (grep { $_ ne 'standby' || $tool eq 'pg_ha' } @{ $option{fault} }) {
             my $result = eval { one_round(\%state, $tool, $fault) };
             progress("$tool, round $round of $option{rounds}, $fault: ", $result ? text_of($result) : "failed: $@");
             ++$failures if !$result || grep { $result->{$_} } qw(lost double_acks vanished refused_but_there);
             $result //= { tool => $tool, title => $class{$tool}->title, fault => $fault, failed => 1 };
-            print JSON::PP->new->canonical->encode({ %$result, round => $round }), "\n";
+            print JSON::PP->new->canonical->encode({ %$result, %peers, round => $round }), "\n";
             next if !$result->{failed};
             my $was_created = $state{cluster};
             remove_cluster($tool);    # its state is unknown

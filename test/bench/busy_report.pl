@@ -81,6 +81,7 @@ sub table {
     my $text = row(@heads) . row(('---') x @heads);
     for my $fault (@faults) { $text .= table_row($_, $fault) for @tools; }
     my $acknowledged = thousands(sum0(values_of('acknowledged', @rounds)));
+    $text .= "\n$_.\n" for uniq values_of('versions', @attempts);
     return $text . <<"END";
 
 pgbench scale $rounds[0]{scale}, $rounds[0]{buffers} MB of buffers, 8 clients, $acknowledged acknowledged transactions.

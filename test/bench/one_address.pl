@@ -14,6 +14,7 @@ use OneAddress;
 use Patroni;
 use PgHa;
 use PgHaCluster;
+use Versions;
 
 my %tools = (pg_ha => 'PgHa', patroni => 'Patroni');
 my ($dir, $port, $rounds, $bindir, $stage, $ledger, @tools, @faults);
@@ -61,11 +62,12 @@ sub one_tool {
     my ($tool, $round) = @_;
     local %ENV = %ENV;    # drivers add what their tool needs
     my $cluster;
+    my %peers = $tool eq 'patroni' ? (versions => versions(qw(Patroni etcd PgBouncer HAProxy))) : ();
     for my $name (@faults) {
         my $result = eval { $cluster //= new_cluster($tool); one_fault($cluster, $name) };
         progress("round $round of $rounds, $tool, $name: ", $result ? OneAddress::text_of($result) : "no result: $@");
         if ($result) {
-            print JSON::PP->new->canonical->encode({ tool => $tool, title => $cluster->title, fault => $name, round => $round, %$result }), "\n";
+            print JSON::PP->new->canonical->encode({ tool => $tool, title => $cluster->title, fault => $name, round => $round, %peers, %$result }), "\n";
         }
         next if $result && $name ne $faults[-1];
         ++$failures if !$result;

@@ -12,7 +12,7 @@ use List::Util qw(sum0 uniq);
 
 my @results = map {
     my $line = decode_json($_);
-    map { +{ %$_, fault => $line->{fault} } } @{ $line->{paths} };
+    map { +{ %$_, %$line{qw(fault versions)} } } @{ $line->{paths} };
 } <>;
 my @titles = uniq map { $_->{title} } @results;
 my @of_faults = grep { !$_->{tps} } @results;
@@ -50,3 +50,4 @@ for my $load (qw(-S -N)) {
         map { $own->[$_] / $direct->[$_] } 0 .. $#$own;
     });
 }
+print "\n$_.\n" for uniq map { $_->{versions} // () } @results;

@@ -14,6 +14,7 @@ use PgHaRouter;
 use PoolClient;
 use Proxies;
 use Test::More;
+use Versions;
 
 my %option = options(rounds => 9, reads => 16_000);
 my $sessions = 8;
@@ -44,6 +45,7 @@ sub measure {
 
 for my $round (1 .. $option{rounds}) { measure($_) for in_turn($round, @paths); }
 Proxies::stop($cluster, $pgpool);
+print "\n", versions('Pgpool-II'), "\n";
 print header('path', 'reads', 'on standbys', 'stale', 'CPU µs per statement: proxy', 'all processes');
 for my $path (@paths) {
     print row($path->{name}, thousands($path->{reads}), percent(@$path{qw(on_standbys reads)}),
