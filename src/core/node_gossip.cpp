@@ -18,6 +18,7 @@ constexpr std::size_t peers_per_round_primary = 12;
 constexpr std::size_t voters_per_round_primary = 9; // at the most: others want to hear it, too
 constexpr std::size_t peers_per_round_standby = 8;  // one of them probed
 constexpr std::size_t table_rows_per_heartbeat = 8;
+constexpr std::size_t rows_per_round_heard = 12; // from all others together, to a member that hears them all
 constexpr std::size_t rows_in_turn_at_scale = 4;
 constexpr std::size_t rumours_per_heartbeat = 12;
 constexpr std::size_t configurations_per_round = 4; // to members that have shown an older one
@@ -136,7 +137,13 @@ const std::vector<LinkReport> &Node::Impl::link_reports() {
 // News first, then rows in turn; in a large cluster as many as fit.
 void Node::Impl::add_news(NodeId to, std::size_t bytes, std::vector<MemberReport> &rows, std::vector<Rumour> &rumours) {
     if (!peers.gossip.at_scale()) {
-        rows = peers.table.some_rows(durable.self, to, table_rows_per_heartbeat);
+        // Rows serve a member that cannot hear another one. Its own report says whether it does.
+        const MemberTable::Row *receiver = peers.table.find(to);
+        const Duration recent = 3 * heartbeat_interval();
+        const auto is_heard = [recent](const LinkReport &link) { return std::chrono::milliseconds(link.last_heard_ms) < recent; };
+        const std::size_t others = receiver && receiver->heard > now - recent ? receiver->report.links.size() : 0;
+        const bool hears_all = others > 0 && std::ranges::all_of(receiver->report.links, is_heard);
+        rows = peers.table.some_rows(durable.self, to, hears_all ? std::max<std::size_t>(1, rows_per_round_heard / others) : table_rows_per_heartbeat);
         return;
     }
     rumours = peers.gossip.rumours_for(to, rumours_per_heartbeat);

@@ -144,6 +144,32 @@ std::size_t configurations_to(NodeId to, const Outputs &outputs) {
 
 } // namespace
 
+TEST(LargeCluster, OnlyAMemberThatMissesAnotherGetsManyRows) {
+    constexpr unsigned members = 17;
+    Subject standby(members, 3, false);
+    const Version own = standby.node->durable().configuration.version;
+    for (unsigned sender = 2; sender <= members; ++sender) {
+        Heartbeat heartbeat;
+        heartbeat.self.sequence = 1;
+        for (unsigned peer = 1; peer <= members; ++peer)
+            if (peer != sender)
+                heartbeat.self.links.push_back({.peer = static_cast<NodeId>(peer), .last_heard_ms = sender == 2 && peer == 9 ? 5000u : 0u});
+        standby.node->step(from(*standby.node, sender, own, heartbeat), standby.now);
+    }
+    const auto rows_after = [&standby](std::size_t rounds) {
+        std::map<std::uint64_t, std::size_t> rows;
+        for (const Output &output : standby.tick(rounds))
+            if (const auto *send = std::get_if<Send>(&output))
+                if (const auto *heartbeat = std::get_if<Heartbeat>(&send->body))
+                    rows[raw(send->to)] = heartbeat->table.size();
+        return rows;
+    };
+    const auto rows = rows_after(1);
+    EXPECT_EQ(rows.at(2), 8u);
+    EXPECT_EQ(rows.at(3), 1u);
+    EXPECT_EQ(rows_after(10).at(3), 8u) << "its report is old by now";
+}
+
 TEST(LargeCluster, TheConfigurationGoesAtOnceToWhoShowsAnOlderOneAndToNobodyElse) {
     Subject standby(100, 5, false);
     EXPECT_EQ(standby.configurations_sent, 0u);
