@@ -147,6 +147,15 @@ $hactl->says(0, qr/It has \d+ % of the working set, and \d+ MB left to read/, 'a
 cmp_ok(cached('paris', 'hot'), '>', 0.97, 'and ends with a warm primary');
 ok(!$cluster->program('paris', qr/pg_ha cache/), 'which has stopped warming');
 
+use_table('paris', 'hot');
+start_cold($_, 'pg_ha.warm_rate' => "'24MB'") for qw(london rome);
+$cluster->write_node_settings('paris', shared_buffers => "'20MB'");
+$cluster->sql('paris', 'SELECT pg_reload_conf()');
+$cluster->poll('paris', 'SELECT bool_or(pending_restart) FROM pg_settings', 't', 'the primary needs a restart');
+$hactl->says(0, qr/waits for the cache/, 'a rolling restart waits too', qw(restart --rolling -d), $hactl->conninfo);
+cmp_ok(cached($cluster->wait_whole, 'hot'), '>', 0.97, 'and ends with a warm primary');
+$hactl->says(0, qr/paris is the primary/, 'paris takes over again', @switchover, 'paris');
+
 # Returns when that standby is reading slowly.
 sub make_slow_successor {
     my ($name) = @_;

@@ -17,6 +17,7 @@ use List::Util qw(first sum0);
 use PgHaCgroup;
 use Template;
 use Time::HiRes qw(sleep);
+use Versions;
 
 my %class = (pg_ha => 'BusyPgHa', patroni => 'BusyPatroni');
 my %option;
@@ -143,6 +144,7 @@ enter($dir, @option{qw(bindir ledger)});
 progress("loading the data at scale $option{scale}");
 my $template = Template->new(dir => "$dir/template", %option{qw(port bindir)})->load_accounts($option{scale});
 my $note = '';
+print versions(qw(Patroni etcd)), "\n" if grep { $_ eq 'patroni' } @{ $option{tool} };
 print header('fault', 'tool', 'queries/s', 'wait, s', 'downtime, s', 'first second', 'until 80 %, s', 'CPU of a warming, s');
 for my $fault (@{ $option{fault} }) {
     for my $tool (@{ $option{tool} }) {
