@@ -38,6 +38,18 @@ COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that t
 COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
 COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'Share of the primary''s working set that the standby has cached';
 
+/* The library of release 1.6 ignores the argument, so the view also works during a downgrade. */
+CREATE FUNCTION ha_config_newest(
+    versions integer, OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text,
+    OUT changes text, OUT settings text, OUT hba text, OUT ident text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_config_versions' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 1;
+COMMENT ON FUNCTION ha_config_newest(integer) IS 'Internal: read the view ha_config_current instead';
+REVOKE ALL ON FUNCTION ha_config_newest(integer) FROM PUBLIC;
+CREATE OR REPLACE VIEW ha_config_current AS
+SELECT version, id, settings, hba, ident
+FROM ha_config_newest(1)
+UNION ALL SELECT 0, '', '', '', '' ORDER BY 1 DESC LIMIT 1;
+
 CREATE FUNCTION ha_set_replication_tls(step text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'Internal: for pg_hactl rotate --tls; changes this member''s login';

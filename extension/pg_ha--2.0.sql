@@ -451,9 +451,16 @@ CREATE FUNCTION ha_config_versions(
 COMMENT ON FUNCTION ha_config_versions() IS 'Internal: read the view ha_config_history instead';
 CREATE VIEW ha_config_history AS SELECT * FROM ha_config_versions();
 COMMENT ON VIEW ha_config_history IS 'The newest 1,000 versions of the cluster''s configuration';
+/* The library of release 1.6 ignores the argument, so the view also works during a downgrade. */
+CREATE FUNCTION ha_config_newest(
+    versions integer, OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text,
+    OUT changes text, OUT settings text, OUT hba text, OUT ident text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME', 'ha_config_versions' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 1;
+COMMENT ON FUNCTION ha_config_newest(integer) IS 'Internal: read the view ha_config_current instead';
+REVOKE ALL ON FUNCTION ha_config_newest(integer) FROM PUBLIC;
 CREATE VIEW ha_config_current AS
 SELECT version, id, settings, hba, ident
-FROM ha_config_versions()
+FROM ha_config_newest(1)
 UNION ALL SELECT 0, '', '', '', '' ORDER BY 1 DESC LIMIT 1;
 COMMENT ON VIEW ha_config_current IS 'The newest version of the cluster''s configuration; 0: there is none';
 

@@ -49,7 +49,7 @@ my $pooled = $router->client->must('CREATE TEMPORARY TABLE t ()');
 # Only pg_ha itself uses these objects.
 my $internal = join '|', qw(ha_request_challenge ha_authorize_request ha_run_request ha_data_files ha_page_digests
     ha_flush_wal ha_drill_table ha_backup_probe ha_backup_record ha_set_replication_password ha_set_replication_tls
-    ha_config_peer ha_config_record ha_config_store ha_backup_store ha_job_store);
+    ha_config_newest ha_config_peer ha_config_record ha_config_store ha_backup_store ha_job_store);
 
 sub sql_facts {
     return grep { !/^\w+ (?:$internal)\b/ } split /\n/, $cluster->sql($primary, <<'END');

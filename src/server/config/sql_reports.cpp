@@ -247,7 +247,7 @@ Datum ha_config_versions(PG_FUNCTION_ARGS) {
     InitMaterializedSRF(fcinfo, 0);
     raise_on_failure([fcinfo] {
         require_home_database();
-        for (const StoredVersion &stored : stored_versions()) {
+        for (const StoredVersion &stored : stored_versions(PG_NARGS() > 0 ? PG_GETARG_INT32(0) : INT_MAX)) {
             const Version &version = stored.version;
             const char *changed_at = nullptr;
             pg_ha::guarded([&] { changed_at = timestamptz_to_str(stored.changed_at); }); // ISO, whatever DateStyle is

@@ -198,11 +198,11 @@ void require_home_database(const char *subject) {
 std::string newest_stamp() { return newest_number_and_id().stamp(); }
 
 StoredVersion newest_version() {
-    const std::vector<StoredVersion> versions = versions_from(newest_number_and_id().number);
+    const std::vector<StoredVersion> versions = stored_versions(1);
     return versions.empty() ? StoredVersion{} : versions.back();
 }
 
-std::vector<StoredVersion> stored_versions() { return versions_from(1); }
+std::vector<StoredVersion> stored_versions(int count) { return versions_from(newest_number_and_id().number - count + 1); }
 
 void lock_store() {
     const Oid store = store_relation();

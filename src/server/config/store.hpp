@@ -46,8 +46,8 @@ void require_home_database(const char *subject = "the cluster's configuration");
 std::string newest_stamp();
 // Version 0 if there is none.
 StoredVersion newest_version();
-// Oldest first.
-std::vector<StoredVersion> stored_versions();
+// The newest `count` versions, oldest first.
+std::vector<StoredVersion> stored_versions(int count = INT_MAX);
 
 // Keeps other changes out until the end of the transaction.
 void lock_store();
