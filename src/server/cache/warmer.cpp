@@ -247,11 +247,12 @@ private:
     _exit(0);
 }
 
+// A server that has just started does not know its priority yet, and a switchover must wait for it all the same.
 bool may_be_promoted() {
     if (!RecoveryInProgress() || !guc_voter || recovery_min_apply_delay > 0)
         return false;
     const MemberRow self = member_with(&MemberRow::self);
-    return self.self && self.priority > 0;
+    return !self.self || self.priority > 0;
 }
 
 } // namespace

@@ -65,7 +65,10 @@ void NodeWorker::answer_operator() {
                      [&](const mailbox::RelayedSwitchover &to) {
                          with_member(to.target, [&](NodeId id) { membership_->switchovers.ask(request, id, to.ends_lock_holders, *driver(), runtime_.now()); });
                      },
-                     [&](const mailbox::Successor &to) { with_member(to.target, [&](NodeId id) { answer_successor(request, id); }); },
+                     [&](const mailbox::Successor &to) {
+                         with_member(to.target, [&](NodeId id) { answer_successor(request, id); });
+                         status_due_ = {}; // the caller prepares that member by its row in the snapshot
+                     },
                      [&](const mailbox::Pause &pause) { answer(request, SetPaused{pause.paused}); },
                      [&](const mailbox::Removal &of) { with_member(of.member, [&](NodeId id) { answer(request, RemoveMember{id}); }); },
                      [&](const mailbox::Setting &change) { answer(request, settings_wanted(change.setting, change.value)); },

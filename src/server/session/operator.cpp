@@ -163,12 +163,13 @@ void wait_for_lock_holders() {
     }
 }
 
-const char *require_successor(const char *target) {
+// The reply's detail is the successor's name.
+Reply require_successor(const char *target) {
     Reply forecast = ask_node_worker(mailbox::Successor{target});
     if (forecast.text[0] != '\0')
         forecast.said = Said::refused;
     refuse_if_told(forecast, "cannot switch over");
-    return forecast.detail;
+    return forecast;
 }
 
 // Returns why a lock holder stands in the way, or null. No session is asked to leave while one does, but an open
@@ -221,8 +222,10 @@ const pg_ha::Snapshot *stop_streams_and_hand_over(const char *target, const char
 // A switchover that would be refused holds no transaction up. It is not tried either: it might succeed without a drain.
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
-    const char *successor = require_successor(target);
-    const bool has_warmed = warm_before_switchover(successor);
+    const Reply forecast = require_successor(target);
+    const char *successor = forecast.detail;
+    // An earlier snapshot may show the successor as it was before its restart.
+    const bool has_warmed = warm_before_switchover(successor, wait_until(forecast, "the switchover", [](const pg_ha::Snapshot *, const void *) { return true; }));
     const bool has_slots = copy_slots_before_switchover(successor);
     const bool is_prepared = checkpoint_before_switchover(successor);
     wait_for_row_locks();
@@ -230,7 +233,7 @@ const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     // Among equal standbys, the core would choose the one that happens to be ahead by now.
     if ((has_warmed || is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
         target = successor;
-    successor = require_successor(target);
+    successor = require_successor(target).detail;
     report_lost_slots(slots_missing_on(successor));
     return stop_streams_and_hand_over(target, successor);
 }

@@ -179,8 +179,7 @@ void end_without_client() {
 } // namespace
 
 // The successor gets no request, because it would then hurry its restartpoints for all this time.
-bool warm_before_switchover(const char *name) {
-    const Snapshot *before = look_at_snapshot();
+bool warm_before_switchover(const char *name, const Snapshot *before) {
     if (std::ranges::none_of(std::span(before->members, before->member_count), is_warming))
         return false;
     const TimestampTz since = GetCurrentTimestamp();

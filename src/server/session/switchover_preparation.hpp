@@ -6,9 +6,11 @@
 
 namespace pg_ha {
 
+struct Snapshot;
+
 // Waits while the successor reads this server's working set (cache/warmer.hpp), and reports its progress. Returns true
 // if any standby was reading it, so that the standbys are not equally good successors.
-bool warm_before_switchover(const char *successor);
+bool warm_before_switchover(const char *successor, const Snapshot *before);
 
 // The primary's checkpoint shortens its restart as a standby. The successor then needs a restartpoint at that
 // checkpoint, or it would hurry its first checkpoint while it serves the clients (manager/first_checkpoint.cpp).
