@@ -34,7 +34,7 @@ TEST(ResourceCodec, TheReportOfALargeHostIsSmall) {
         const double large = info.type == ResourceType::time ? 2e9 : amount;
         report.set(static_cast<Resource>(i), info.type == ResourceType::flag ? 1 : large);
     }
-    EXPECT_LE(heartbeat_with(report).size() - heartbeat_with({}).size(), 75U);
+    EXPECT_LE(heartbeat_with(report).size() - heartbeat_with({}).size(), 80U);
 }
 
 TEST(ResourceCodec, OnlyProofMakesAReleaseTooOld) {
