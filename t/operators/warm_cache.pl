@@ -164,6 +164,17 @@ sub make_slow_successor {
     return wait_report($name, 'cache_pending_bytes > 0');
 }
 
+for my $cold (qw(london rome)) {
+    my ($warm) = grep { $_ ne $cold } qw(london rome);
+    start_cold($warm, 'pg_ha.warm_rate' => "'1GB'");
+    make_slow_successor($cold);
+    wait_report($warm, 'cache_warm_ratio = 1');
+    $cluster->poll('paris', "SELECT cache_warm_ratio FROM ha_status() WHERE name = '$warm'", 1, "$warm is warm");
+    $hactl->says(0, qr/\A$warm is the primary/, "a switchover prefers it to $cold", @switchover);
+    $cluster->wait_whole;
+    $cluster->switch_over($warm, 'paris');
+}
+
 make_slow_successor('london');
 my (undef, undef, $messages) = $cluster->try_sql('paris', q{SET pg_ha.warm_timeout = 1; SELECT ha_switchover('london')}, 60);
 like($messages, qr/WARNING: .*no longer waits for the cache of london/, 'the wait has a timeout');

@@ -213,8 +213,8 @@ std::optional<Connection> standby_that_relays(Cluster &cluster) {
 // The server checks the slots. On a terminal, its refusal becomes a question.
 bool hand_over_with_consent(Cluster &cluster, Connection &primary, const char *operation, const std::string &to, const SwitchoverOptions &options) {
     primary.session.ask(std::string("SET pg_ha.refuse_slot_loss = ") + (options.accepts_slot_loss ? "off" : "on"));
-    // The waits of a switchover take at most half of statement_timeout.  Release 1.6 lacks the setting.
-    primary.session.ask("SELECT set_config(name, w.s::text, false), set_config('statement_timeout', (2 * w.s + 300) || 's', false)"
+    // The wait for the cache takes at most a quarter of statement_timeout.  Release 1.6 lacks the setting.
+    primary.session.ask("SELECT set_config(name, w.s::text, false), set_config('statement_timeout', (4 * w.s + 300) || 's', false)"
                         " FROM pg_settings, LATERAL (SELECT CASE WHEN $1 THEN 0 ELSE setting::int END) w(s) WHERE name = 'pg_ha.warm_timeout'",
                         {options.accepts_cold_cache ? "true" : "false"});
     try {

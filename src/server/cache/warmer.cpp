@@ -46,6 +46,10 @@ using Seconds = std::chrono::duration<double>;
 int rate_kb = 0;
 
 constexpr Seconds pass_interval_min{10};
+constexpr Seconds rest_max{60};
+
+// After so many failed passes in a row, a switchover no longer waits for this server.
+constexpr int attempts = 3;
 
 // A longer list is fetched less often, which also limits the primary's work.
 constexpr double list_bytes_per_second = 10000;
@@ -89,16 +93,18 @@ public:
     }
 
     [[noreturn]] void run() {
-        for (std::string logged;;) {
+        for (int failures = 0;;) {
             const Clock::time_point start = Clock::now();
             const Failure failure = run_cpp([this] { pass(); });
             exit_without_primary();
-            if (failure.failed)
+            failures = failure.failed ? failures + 1 : 0;
+            if (failures == attempts) {
                 report_.ratio = report_.pending_bytes = NAN;
-            if (std::exchange(logged, failure.text) != failure.text && failure.failed)
                 ereport(LOG, (errmsg("pg_ha: could not warm the cache for a promotion: %s", failure.text)));
+            }
             // A server that cannot keep what it has read must not read all the time.
-            std::this_thread::sleep_for(std::max<Seconds>(interval_, 2 * (Clock::now() - start)));
+            const Seconds rest = std::max(interval_, std::min<Seconds>(Clock::now() - start, rest_max));
+            std::this_thread::sleep_for(failures > 0 && failures < attempts ? Seconds(1) : rest);
         }
     }
 
@@ -238,6 +244,7 @@ private:
 // It exits with status 0 in any case: a postmaster that has adopted it would take another status for a crash.
 [[noreturn]] void run_child(const char *primary, Exchange &report) {
     init_ps_display("pg_ha cache");
+    emit_log_hook = nullptr; // another library's hook may write to shared memory
     closefrom(STDERR_FILENO + 1);
     (void)!nice(10);
     (void)run_cpp([&] {

@@ -202,7 +202,9 @@ StoredVersion newest_version() {
     return versions.empty() ? StoredVersion{} : versions.back();
 }
 
-std::vector<StoredVersion> stored_versions(int count) { return versions_from(newest_number_and_id().number - count + 1); }
+std::vector<StoredVersion> stored_versions(int count) {
+    return versions_from(newest_number_and_id().number - count + 1);
+}
 
 void lock_store() {
     const Oid store = store_relation();

@@ -34,7 +34,7 @@ namespace pg_ha {
 namespace {
 
 constexpr int measure_interval_s = 2;
-constexpr long first_warmth_poll_ms = 50;
+constexpr long first_warmth_poll_ms = 100;
 constexpr int backup_search_interval_s = 60;
 static_assert(sample_interval_s % measure_interval_s == 0);
 

@@ -223,15 +223,14 @@ const pg_ha::Snapshot *stop_streams_and_hand_over(const char *target, const char
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
     const Reply forecast = require_successor(target);
-    const char *successor = forecast.detail;
-    // An earlier snapshot may show the successor as it was before its restart.
-    const bool has_warmed = warm_before_switchover(successor, wait_until(forecast, "the switchover", [](const pg_ha::Snapshot *, const void *) { return true; }));
+    const char *warm = warm_before_switchover(forecast, target == nullptr);
+    const char *successor = warm != nullptr ? warm : forecast.detail;
     const bool has_slots = copy_slots_before_switchover(successor);
     const bool is_prepared = checkpoint_before_switchover(successor);
     wait_for_row_locks();
     wait_for_lock_holders();
     // Among equal standbys, the core would choose the one that happens to be ahead by now.
-    if ((has_warmed || is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
+    if ((warm != nullptr || is_prepared || has_slots) && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
         target = successor;
     successor = require_successor(target).detail;
     report_lost_slots(slots_missing_on(successor));

@@ -55,9 +55,9 @@ const MemberRow *successor_to_prepare(const Snapshot *snapshot, const char *name
 }
 
 // The switchover itself keeps half of the caller's statement_timeout.
-bool statement_is_half_over(TimestampTz now) {
-    return StatementTimeout > 0 &&
-           TimestampDifferenceExceeds(GetCurrentStatementStartTimestamp(), now, StatementTimeout / 2);
+bool statement_has_taken(TimestampTz now, double share = 0.5) {
+    return StatementTimeout > 0 && TimestampDifferenceExceeds(GetCurrentStatementStartTimestamp(), now,
+                                                              static_cast<int>(StatementTimeout * share));
 }
 
 template <class IsDone> bool wait_in_preparation(const char *name, const char *what, int timeout_ms, IsDone is_done) {
@@ -66,7 +66,7 @@ template <class IsDone> bool wait_in_preparation(const char *name, const char *w
         Snapshot *snapshot = look_at_snapshot();
         const MemberRow *successor = successor_to_prepare(snapshot, name);
         const TimestampTz now = GetCurrentTimestamp();
-        if (successor == nullptr || TimestampDifferenceExceeds(since, now, timeout_ms) || statement_is_half_over(now))
+        if (successor == nullptr || TimestampDifferenceExceeds(since, now, timeout_ms) || statement_has_taken(now))
             return false;
         if (is_done(*successor))
             return true;
@@ -176,27 +176,24 @@ void end_without_client() {
                 (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the switchover ends, because its client is gone")));
 }
 
-} // namespace
-
-// The successor gets no request, because it would then hurry its restartpoints for all this time.
-bool warm_before_switchover(const char *name, const Snapshot *before) {
-    if (std::ranges::none_of(std::span(before->members, before->member_count), is_warming))
-        return false;
+// The successor gets no request, because it would then hurry its restartpoints for all this time. The waits for slots
+// and checkpoints keep a quarter of the caller's statement_timeout.
+void wait_for_cache(const char *name) {
     const TimestampTz since = GetCurrentTimestamp();
     TimestampTz advanced = since, notice_due = TimestampTzPlusMilliseconds(since, checkpoint_notice_ms);
     for (double pending = 0;; pause_briefly()) {
         Snapshot *snapshot = look_at_snapshot();
         const MemberRow *successor = successor_to_prepare(snapshot, name);
         if (successor == nullptr || !is_warming(*successor) || cache::switchover_timeout_s == 0)
-            return true;
+            return;
         end_without_client();
         const TimestampTz now = GetCurrentTimestamp();
         if (const double left = successor->resources[Resource::cache_pending]; std::exchange(pending, left) != left)
             advanced = now;
         if (TimestampDifferenceExceeds(since, now, cache::switchover_timeout_s * 1000) ||
-            TimestampDifferenceExceeds(advanced, now, warming_stall_ms) || statement_is_half_over(now)) {
+            TimestampDifferenceExceeds(advanced, now, warming_stall_ms) || statement_has_taken(now, 0.25)) {
             report_warmth(WARNING, *successor);
-            return true;
+            return;
         }
         if (now >= notice_due) {
             report_warmth(NOTICE, *successor);
@@ -204,6 +201,35 @@ bool warm_before_switchover(const char *name, const Snapshot *before) {
         }
         pfree(snapshot);
     }
+}
+
+bool is_warm_equal(const MemberRow &member, const MemberRow &successor) {
+    if (is_warming(member) || std::isnan(member.resources[Resource::cache_warm]) || !member.can_be_promoted)
+        return false;
+    if (member.priority != successor.priority || strcmp(member.zone, successor.zone) != 0 || member.defects[0] != '\0')
+        return false;
+    return slots_missing_on(member.name)[0] == '\0' && ask_node_worker(mailbox::Successor{member.name}).text[0] == '\0';
+}
+
+} // namespace
+
+const char *warm_before_switchover(const Reply &forecast, bool may_choose) {
+    // An earlier snapshot may show the successor as it was before its restart.
+    const Snapshot *snapshot = look_at_snapshot();
+    for (int naps = 0; naps < snapshot_naps_max && snapshot->taken_ns < forecast.asked_ns; naps++) {
+        pause_briefly();
+        snapshot = look_at_snapshot();
+    }
+    const std::span members(snapshot->members, snapshot->member_count);
+    const MemberRow *successor = member_called(snapshot, forecast.detail);
+    if (successor == nullptr || std::ranges::none_of(members, is_warming))
+        return nullptr;
+    if (may_choose && is_warming(*successor))
+        for (const MemberRow &member : members)
+            if (is_warm_equal(member, *successor))
+                return member.name;
+    wait_for_cache(successor->name);
+    return successor->name;
 }
 
 bool copy_slots_before_switchover(const char *successor) {

@@ -6,11 +6,11 @@
 
 namespace pg_ha {
 
-struct Snapshot;
+struct Reply;
 
-// Waits while the successor reads this server's working set (cache/warmer.hpp), and reports its progress. Returns true
-// if any standby was reading it, so that the standbys are not equally good successors.
-bool warm_before_switchover(const char *successor, const Snapshot *before);
+// Waits while the successor of the `forecast` reads this server's working set (cache/warmer.hpp). If `may_choose`, an
+// equal standby that is warm takes its place. Returns that successor, or null if no standby was reading.
+const char *warm_before_switchover(const Reply &forecast, bool may_choose);
 
 // The primary's checkpoint shortens its restart as a standby. The successor then needs a restartpoint at that
 // checkpoint, or it would hurry its first checkpoint while it serves the clients (manager/first_checkpoint.cpp).
