@@ -132,7 +132,7 @@ my $hba = $cluster->data('london') . '/pg_hba.conf';
 my $allowed = PgHaCluster::read_file($hba);
 PgHaCluster::write_file($hba, "host replication all all reject\n$allowed");
 $cluster->sql('london', $_) for 'SELECT pg_reload_conf()', q{SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = 'paris'};
-alerts(qr/^PgHaDegraded:firing PgHaNotStreaming:firing:paris$/, 'somebody is told that paris does not stream');
+alerts(qr/^PgHaDegraded:firing PgHaNotStreaming:firing:paris$/, 'an alert says that paris does not stream');
 PgHaCluster::write_file($hba, $allowed);
 $cluster->sql('london', 'SELECT pg_reload_conf()');
 $cluster->wait_standby_of('paris', 'london');
