@@ -34,8 +34,8 @@ my %path = map { $_ => $cluster->sql('london', "SELECT pg_relation_filepath('$_'
 # The share of the table that the member's kernel has cached.
 sub cached {
     my ($name, $table) = @_;
-    my $bytes = $cluster->must_run(qw(fincore --bytes --noheadings --output RES), $cluster->data($name) . "/$path{$table}");
-    return $bytes / 2**20 / $mb{$table};
+    my $file = $cluster->data($name) . "/$path{$table}";
+    return $cluster->must_run(qw(fincore --bytes --noheadings --output RES), $file) / 2**20 / $mb{$table};
 }
 
 sub evict {
@@ -59,8 +59,8 @@ sub start_cold {
 sub use_table {
     my ($name, $table) = @_;
     my $blocks = $mb{$table} * 128;
-    return $cluster->sql($name, "SELECT sum((SELECT id FROM $table WHERE ctid = format('(%s,1)', n * 977 % $blocks)::tid))"
-        . " FROM generate_series(1, 2 * $blocks) n", 120);
+    return $cluster->sql($name, "SELECT sum((SELECT id FROM $table"
+        . " WHERE ctid = format('(%s,1)', n * 977 % $blocks)::tid)) FROM generate_series(1, 2 * $blocks) n", 120);
 }
 
 # Waits under load on the primary.
@@ -176,13 +176,14 @@ for my $cold (qw(london rome)) {
 }
 
 make_slow_successor('london');
-my (undef, undef, $messages) = $cluster->try_sql('paris', q{SET pg_ha.warm_timeout = 1; SELECT ha_switchover('london')}, 60);
+my (undef, undef, $messages) =
+    $cluster->try_sql('paris', q{SET pg_ha.warm_timeout = 1; SELECT ha_switchover('london')}, 60);
 like($messages, qr/WARNING: .*no longer waits for the cache of london/, 'the wait has a timeout');
 is($cluster->wait_primary('london'), 'london', 'after which the switchover takes place');
 
 make_slow_successor('paris');
-$hactl->says(0, qr/\Aparis is the primary[^\n]*\n(?!.*cache)/s, '--accept-cold-cache does not wait', @switchover, 'paris',
-    '--accept-cold-cache');
+$hactl->says(0, qr/\Aparis is the primary[^\n]*\n(?!.*cache)/s, '--accept-cold-cache does not wait',
+    @switchover, 'paris', '--accept-cold-cache');
 
 make_slow_successor($_) for qw(london rome);
 $cluster->kill_everything('paris');

@@ -40,7 +40,8 @@ sub slow_disk {
 
 sub each_file {
     my ($cluster, $name, $command) = @_;
-    return $cluster->order($cluster->node($name), 600, qw(sh -ec), "find data/base -type f -size +1M -exec $command \\;");
+    return $cluster->order($cluster->node($name), 600, qw(sh -ec),
+        "find data/base -type f -size +1M -exec $command \\;");
 }
 
 # Eight clients read accounts at a fixed rate, and log in again after an error. They give up a query that is 50 ms late
@@ -58,7 +59,8 @@ sub stop_readers {
     my ($cluster, $primary, $pid) = @_;
     my (undef, @pgbench) = PgHaCluster::family($pid);
     kill 'KILL', $pid;
-    $cluster->sql($primary, q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbench'});
+    $cluster->sql($primary,
+        q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbench'});
     $cluster->until_true(20, 'pgbench ends', sub { !grep { PgHaCluster::is_running($_) } @pgbench });
     my @runs;
     for my $log (glob "$cluster->{dir}/reads.*") {
@@ -110,7 +112,8 @@ sub one_round {
         sub { ($new) = $cluster->writable(grep { $_ ne $old } $cluster->names) });
     $cluster->hold_down($old) if $fault eq 'kill';
     my $commits = q{SELECT sum(xact_commit) FROM pg_stat_database};
-    for (my ($end, $good, $seen) = (now() + $option{watch}, 0, $cluster->ask($new, $commits)); $good < 3 && now() < $end;) {
+    my ($end, $good, $seen) = (now() + $option{watch}, 0, $cluster->ask($new, $commits));
+    while ($good < 3 && now() < $end) {
         sleep 1;
         my $before = $seen;
         $seen = $cluster->ask($new, $commits);
@@ -131,10 +134,12 @@ sub cost_of_list {
     my ($cluster) = @_;
     my $primary = $cluster->wait_ready;
     $cluster->sql($primary, q{SELECT pg_prewarm('pgbench_accounts'), pg_prewarm('pgbench_accounts_pkey')});
-    PgHaCluster::run_command(60, qw(pgbench -n -c 4 -T 2 -f), "$cluster->{dir}/select.sql", $cluster->conninfo($primary));
+    PgHaCluster::run_command(60, qw(pgbench -n -c 4 -T 2 -f), "$cluster->{dir}/select.sql",
+        $cluster->conninfo($primary));
     my ($bytes, $ns) = split /[| ]/, $cluster->sql($primary,
         q{SELECT length(ha_config_peer('working set', '')), pg_read_file('/proc/self/schedstat')});
-    return sprintf "A list of the working set has %d bytes, and takes %.1f ms of the primary's CPU time.\n", $bytes, $ns / 1e6;
+    return sprintf "A list of the working set has %d bytes, and takes %.1f ms of the primary's CPU time.\n",
+        $bytes, $ns / 1e6;
 }
 
 STDOUT->autoflush(1);
@@ -145,12 +150,14 @@ progress("loading the data at scale $option{scale}");
 my $template = Template->new(dir => "$dir/template", %option{qw(port bindir)})->load_accounts($option{scale});
 my $note = '';
 print versions(qw(Patroni etcd)), "\n" if grep { $_ eq 'patroni' } @{ $option{tool} };
-print header('fault', 'tool', 'queries/s', 'wait, s', 'downtime, s', 'first second', 'until 80 %, s', 'CPU of a warming, s');
+print header('fault', 'tool', 'queries/s', 'wait, s', 'downtime, s', 'first second', 'until 80 %, s',
+    'CPU of a warming, s');
 for my $fault (@{ $option{fault} }) {
     for my $tool (@{ $option{tool} }) {
         progress("$tool, $fault");
         my $cluster = $class{$tool}->new(dir => "$dir/$tool", template => $template, %option{qw(port buffers)},
-            bindir => $option{ $tool eq 'pg_ha' ? 'stage' : 'bindir' }, settings => "$ENV{PG_HA_TREE}/t/lib/peers/fast");
+            bindir => $option{ $tool eq 'pg_ha' ? 'stage' : 'bindir' },
+            settings => "$ENV{PG_HA_TREE}/t/lib/peers/fast");
         PgHaCluster::write_file("$cluster->{dir}/select.sql", "\\set aid random(1, 100000 * $option{scale})\n"
             . "SELECT abalance FROM pgbench_accounts WHERE aid = :aid;\n");
         $cluster->node($_)->{prefix} = [ $disks{$_}->prefix ] for $cluster->names;

@@ -35,7 +35,8 @@ sub grow {
     my ($from, $to) = @_;
     my $new = sub { my ($usual) = @_; return $usual * $from + 1 .. $usual * $to; };
     $session->must($_) for (map {"CREATE ROLE r$_ LOGIN"} $new->(100)),
-        (map {"CREATE TABLESPACE s$_ LOCATION ''"} $new->(2)), (map {"CREATE DATABASE d$_ STRATEGY file_copy"} $new->(10)),
+        (map {"CREATE TABLESPACE s$_ LOCATION ''"} $new->(2)),
+        (map {"CREATE DATABASE d$_ STRATEGY file_copy"} $new->(10)),
         (map {"SELECT pg_create_physical_replication_slot('s$_', true)"} $new->(20)),
         (map {"BEGIN; INSERT INTO ledger VALUES ($_); PREPARE TRANSACTION 'p$_'"} $new->(10)),
         "SELECT ha_config_replace(hba => '" . join('', map {"host d1 r$_ 192.0.2.0/24 reject\n"} 1 .. 50 * $to) . "')",
@@ -61,7 +62,8 @@ sub query {
 }
 
 sub calls {
-    my @views = split /\n/, $cluster->sql('london', q{SELECT viewname FROM pg_views WHERE viewname ~ '^ha_' ORDER BY 1});
+    my @views = split /\n/,
+        $cluster->sql('london', q{SELECT viewname FROM pg_views WHERE viewname ~ '^ha_' ORDER BY 1});
     my $console = PgHaWire->new($router->port, database => 'pgbouncer');
     my $changes = 0;
     return (map { query("SELECT count(v) FROM $_ v", $_) } @views),

@@ -62,7 +62,8 @@ sub add_witnesses {
         add_witness($cluster, $name);
         start_witness($cluster, $name);
     }
-    return $cluster->poll('london', q{SELECT count(*) FROM ha_status() WHERE liveness = 'alive'}, $size, 'all have joined');
+    return $cluster->poll('london', q{SELECT count(*) FROM ha_status() WHERE liveness = 'alive'}, $size,
+        'all have joined');
 }
 
 # All bytes on the loopback device of this network namespace, with the headers of IP, in kB a second.
