@@ -11,7 +11,7 @@ use PgHaCtl;
 use PgHaWal qw(kill_primary_for);
 use Test::More;
 
-my $cluster = PgHaCluster->new;
+my $cluster = PgHaCluster->new(settings => "allow_in_place_tablespaces = on\n");
 my $ctl = PgHaCtl->new($cluster);
 $cluster->start_all;
 
@@ -48,4 +48,16 @@ $ctl->says(0, qr/done: 1 restarted/, 'their loss can be accepted', restart('pari
 my $primary = $cluster->wait_whole;
 require_restart($primary);
 $ctl->says(0, qr/done: 1 restarted/, 'empty tables need no consent', restart($primary));
+
+# -- only a database with an init fork gets a login
+$primary = $cluster->wait_whole;
+$cluster->sql($primary, $_) for 'CREATE DATABASE plain', 'CREATE ROLE visitor LOGIN IN ROLE ha_operator',
+    'ALTER DATABASE plain SET session_preload_libraries = missing', 'DROP TABLE carts, empty',
+    q{CREATE TABLESPACE other LOCATION ''}, 'CREATE UNLOGGED TABLE far () TABLESPACE other';
+my @dry_run = (qw(switchover --dry-run -d), $ctl->conninfo($primary));
+$ctl->comes_to_say(0, qr/unlogged tables \(postgres: public[.]far\)/,
+    'a table in a tablespace is found, and a database without unlogged tables is not opened', @dry_run);
+$dry_run[-1] .= ' user=visitor';
+$ctl->comes_to_say(0, qr/unlogged tables \(plain: any, .*; postgres: public[.]far\)/,
+    'a role that may not list files tries each database', @dry_run);
 done_testing();

@@ -19,10 +19,24 @@ bool is_known_as_empty(Session &session, const std::string &table) {
     return answer && answer->is_true(0, "is_empty");
 }
 
+// A login costs far more than the listing of a directory. PostgreSQL empties the relations that have an init fork, so a
+// database without such a file needs no login. If the listing is refused or too slow, each database gets one.
+Answer databases_to_search(Session &server) {
+    const std::string all = "SELECT datname FROM pg_catalog.pg_database d WHERE datallowconn AND datconnlimit <> -2";
+    const std::string has_init_fork = R"( AND EXISTS (SELECT FROM unnest('base'::text || ARRAY(
+            SELECT concat_ws('/', 'pg_tblspc', t, v) FROM pg_ls_dir('pg_tblspc') t, pg_ls_dir('pg_tblspc/' || t) v
+            WHERE starts_with(v, 'PG_'))) place, pg_ls_dir(place || '/' || d.oid, true, false) f
+        WHERE right(f, 5) = '_init'))";
+    try {
+        return Session(server.conninfo(), Session::Kind::brief).ask_verbatim(all + has_init_fork + " ORDER BY 1");
+    } catch (const Failure &) {
+        return server.ask_verbatim(all + " ORDER BY 1");
+    }
+}
+
 std::vector<std::string> find_unlogged(Session &server, Unlogged wanted) {
     std::vector<std::string> tables;
-    const Answer databases = server.ask_verbatim("SELECT datname FROM pg_catalog.pg_database"
-                                                 " WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1");
+    const Answer databases = databases_to_search(server);
     for (std::size_t row = 0; row < databases.rows(); row++) {
         os::leave_if_stopped();
         const std::string database = databases.text(row, "datname");

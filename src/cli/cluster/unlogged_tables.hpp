@@ -11,8 +11,8 @@
 
 namespace pg_ha::cli {
 
-// Returns names such as "shop: public.carts". A database that cannot be queried has an entry that says so.
-// A standby has the same catalogs, so `server` may be any member.
+// Returns names such as "shop: public.carts". A database that may have some, but cannot be queried, has an entry that
+// says so. A standby has the same catalogs and init forks, so `server` may be any member.
 std::vector<std::string> unlogged_tables(Session &server);
 
 // Returns a sentence that names the first of these tables, or an empty string.
