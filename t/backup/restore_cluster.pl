@@ -36,13 +36,15 @@ is($cluster->postmasters, $postmasters, 'the dry run has stopped no server');
 my ($killed) = $cluster->with_step_replaced('rome', 'retire', 'kill -KILL $RESTORE',
     sub { $cluster->run_documented('paris', $restore, $time) });
 is_deeply([ $killed, scalar(my @retired = $cluster->old_directories) ], [ 137, 2 ],
-    'the restore is killed when it has stopped two members');
+    'the restore is killed when it has set the data of two members aside');
+ok(!-e $cluster->data('rome') . '/postmaster.pid', '... and the third server has stopped together with them');
 my $finish = qr{restore to .* is unfinished.* on paris: pg_hactl restore --cluster --to '\Q$time\E'};
 for my $name ($cluster->names) {
     my $report = ($cluster->hactl($name, 'doctor'))[1];
     like($report, $name eq 'paris' ? $finish : qr{started on paris is unfinished}, "doctor on $name says so");
     unlike($report, qr{Start it}, '... and does not advise a start that would fail');
 }
+$cluster->start('rome');    # as after a reboot
 my @status =
     ("$cluster->{bindir}/pg_hactl", 'status', '-d', "host=$cluster->{dir} port=" . $cluster->node('rome')->{port});
 like((PgHaCluster::run_command(60, @status))[1], qr{started on paris is unfinished},

@@ -11,6 +11,7 @@
 #include <libpq-fe.h>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <regex>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -25,7 +26,8 @@ struct ShownSetting {
     std::string configuration;
     os::Ran ran;
 };
-thread_local std::map<std::vector<std::string>, ShownSetting> shown_settings;
+std::map<std::vector<std::string>, ShownSetting> shown_settings;
+std::mutex shown_settings_mutex;
 
 os::Ran show_setting(const Installation &installation, const std::string &config_file, const std::string &name,
                      const std::optional<std::string> &port_variable = std::nullopt) {
@@ -35,10 +37,13 @@ os::Ran show_setting(const Installation &installation, const std::string &config
         {"-C", name, "-D", directory, "-c", "config_file=" + config_file, "-c", "log_min_messages=log"});
     command.environment["PGPORT"] = port_variable;
     const std::optional<std::string> text = port_variable ? std::nullopt : configuration_text(config_file);
+    std::unique_lock lock(shown_settings_mutex);
     if (const auto shown = shown_settings.find(command.words);
         shown != shown_settings.end() && shown->second.configuration == text)
         return shown->second.ran;
+    lock.unlock();
     os::Ran ran = os::query(command);
+    lock.lock();
     if (ran.status == 0 && text && text == configuration_text(config_file))
         shown_settings[command.words] = {*text, ran};
     return ran;

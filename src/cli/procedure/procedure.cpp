@@ -88,7 +88,7 @@ Json Procedure::summary(const char *outcome) const {
 void Procedure::check_remaining() const {
     for (const Step &step : steps_)
         if (step.check && !is_done(step))
-            std::ranges::for_each(step.hosts, step.check);
+            step.check();
 }
 
 void Procedure::show_plan() const {
@@ -117,6 +117,8 @@ void Procedure::act(std::size_t index) const {
     const auto show = [&](const std::string &hosts) {
         std::cout << "[" << index + 1 << "/" << steps_.size() << "] " << hosts << ": " << step.text << std::endl;
     };
+    if (step.prelude)
+        step.prelude();
     if (step.is_parallel) {
         show(host_list(step.hosts));
         for (auto &[host, result] : on_all_hosts(step.hosts, step.action))

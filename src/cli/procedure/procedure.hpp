@@ -31,11 +31,12 @@ struct ProcedureStep {
     Stage begun = 0;
     Stage done = 0;
 
-    // Proves that the action will work, and changes nothing. It runs before the first action, and again before the
-    // point of no return, when it can examine what the earlier steps have made.
-    Work check{};
+    // Proves that the action will work on all hosts, and changes nothing. It runs before the first action, and again
+    // before the point of no return, when it can examine what the earlier steps have made.
+    std::function<void()> check{};
 
-    // It must be repeatable from wherever it was interrupted.
+    // Both must be repeatable from wherever they were interrupted. The first runs once, before any host's action.
+    std::function<void()> prelude{};
     Work action{};
 
     // Reverts any part of the action. The first step without one is the point of no return.

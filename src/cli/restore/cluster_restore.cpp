@@ -54,10 +54,12 @@ private:
     [[nodiscard]] std::string new_cluster_id() const { return to_string(read_secret(server_.secret_file()).cluster); }
 
     void check_left_out() const;
-    void check_host(const std::string &name);
+    void check_hosts(const std::vector<std::string> &names);
+    void note_check(const std::string &name, const StepReply &reply);
     void check_archiving();
     void check_primary() const;
 
+    void stop_servers(const std::vector<std::string> &names) const;
     void stop_member(const std::string &name);
     void archive();
     void archive_or_postpone();
@@ -81,7 +83,6 @@ private:
     std::map<std::string, std::pair<std::uint32_t, std::uint64_t>> ends_of_wal_;
 };
 
-// Members stop in the order of their names, so that two restores meet at their first common member.
 std::vector<ProcedureStep> ClusterRestore::steps() {
     using enum RestoreStage;
     using Host = const std::string &;
@@ -105,14 +106,15 @@ std::vector<ProcedureStep> ClusterRestore::steps() {
          .hosts = all,
          .begun = at(stopping),
          .done = at(stopped),
-         .check = [this](Host name) { check_host(name); },
+         .check = [this, all] { check_hosts(all); },
+         .prelude = [this, all] { stop_servers(all); },
          .action = [this](Host name) { stop_member(name); }},
         {.name = "archive",
          .text = "have the last WAL archived",
          .hosts = here,
          .begun = at(stopping),
          .done = at(stopped),
-         .check = [this](Host) { check_archiving(); },
+         .check = [this] { check_archiving(); },
          .action = [this](Host) { archive_or_postpone(); }},
         {.name = "complete_copy",
          .text = "restore the copy again if it needs that WAL",
@@ -125,7 +127,7 @@ std::vector<ProcedureStep> ClusterRestore::steps() {
          .hosts = here,
          .begun = at(final_copy),
          .done = at(configured),
-         .check = [this](Host) { check_primary(); },
+         .check = [this] { check_primary(); },
          .action = [this](Host) { start_primary(); }},
         {.name = "start_standby",
          .text = "copy the primary's data, and start the server",
@@ -231,15 +233,26 @@ void ClusterRestore::check_left_out() const {
                       "\"pg_hactl failover\", or follow docs/manual-restore.md.");
 }
 
-// One request proves all steps of a member. This host's member may have been down, so the newest settings count.
-void ClusterRestore::check_host(const std::string &name) {
+// One request proves all steps of a member.
+void ClusterRestore::check_hosts(const std::vector<std::string> &names) {
     StepRequest check = request(MemberStep::check);
     check.bytes = plan_.value().backup.database_bytes;
     if (journal_.stage == RestoreStage::replayed) {
         check.bytes = data_bytes(restored_copy_directory(server_));
         check.tablespaces = os::entries(restored_copy_directory(server_) + "/pg_tblspc");
     }
-    const StepReply reply = take_on(name, check);
+    std::map<std::string, StepReply> replies;
+    for (const std::string &name : names)
+        replies[name] = {};
+    for (auto &[name, result] :
+         on_all_hosts(names, [&](const auto &host) { replies.at(host) = take_on(host, check); })) {
+        result.get();
+        note_check(name, replies.at(name));
+    }
+}
+
+// This host's member may have been down, so the newest settings count.
+void ClusterRestore::note_check(const std::string &name, const StepReply &reply) {
     if (reply.cluster.version > journal_.former.version) {
         if (!std::ranges::equal(reply.cluster.members, journal_.former.members, {}, &RestoreMember::name,
                                 &RestoreMember::name))
@@ -314,11 +327,20 @@ void ClusterRestore::confirm() const {
 
 // ---- the actions ----
 
+// The claims go in the order of the names, so that two restores meet at their first common member. They all precede the
+// first stop, because after an interruption, "pg_hactl status" on a member that still runs has to know of the restore.
+// The servers then stop together, or the remaining ones would first elect a new primary.
+void ClusterRestore::stop_servers(const std::vector<std::string> &names) const {
+    StepRequest claim = request(MemberStep::claim);
+    for (const std::string &name : names)
+        (void)take_on(name, claim);
+    claim.stops = true;
+    std::cout << "stopping " << host_list(names) << std::endl;
+    for (auto &[name, result] : on_all_hosts(names, [&](const auto &host) { (void)take_on(host, claim); }))
+        result.get();
+}
+
 void ClusterRestore::stop_member(const std::string &name) {
-    // If the command is interrupted, "pg_hactl status" on a member that still runs has to know of the restore.
-    if (ends_of_wal_.empty() && journal_.stage == RestoreStage::stopping)
-        for (const RestoreMember &member : included_members())
-            (void)take_on(member.name, request(MemberStep::claim));
     const StepReply reply = take_on(name, request(MemberStep::retire));
     std::cout << "  the old data of " << name << " is in " << reply.old_data.at(0) << std::endl;
     ends_of_wal_[name] = reply.end_of_wal;

@@ -21,6 +21,7 @@
 #include <cctype>
 #include <cstring>
 #include <filesystem>
+#include <future>
 
 namespace pg_ha::cli {
 
@@ -45,10 +46,13 @@ std::vector<std::string> own_versions_in(const std::string &tablespace) {
 // The member's own files may be elsewhere, and may name its data directory.
 void configure_old_data(const LocalServer &server, const std::string &old) {
     Settings settings = {{"listen_addresses", ""}, {"allow_in_place_tablespaces", "on"}};
+    std::map<std::string, std::future<std::optional<std::string>>> values; // each one starts PostgreSQL
     for (const char *name : recovery_parameter_names)
-        settings[name] = server.setting(name).value_or("");
+        values[name] = std::async(std::launch::async, &LocalServer::setting, &server, name);
     for (const char *name : {"unix_socket_directories", "min_wal_size", "max_wal_size"})
-        settings[name] = server.setting(name).value_or("");
+        values[name] = std::async(std::launch::async, &LocalServer::setting, &server, name);
+    for (auto &[name, value] : values)
+        settings[name] = value.get().value_or("");
     os::write_file(old + "/standby.signal", "");
     os::remove_tree(old + "/" + library_guard_path);
     os::write_file(old + "/postgresql.conf", edit_settings("", settings));

@@ -88,7 +88,7 @@ std::vector<ProcedureStep> FirstServerRestore::open() {
          .hosts = {host_name()},
          .begun = copying,
          .done = copied,
-         .check = [this](Host) { check_copy(); },
+         .check = [this] { check_copy(); },
          .action = [this](Host) { make_copy(); },
          .undo = [this](Host) { remove_restored_copy(server_); }},
         {.name = "install",
@@ -96,7 +96,7 @@ std::vector<ProcedureStep> FirstServerRestore::open() {
          .hosts = {host_name()},
          .begun = installing,
          .done = installed,
-         .check = [this](Host) { check_can_swap(server_.directory); },
+         .check = [this] { check_can_swap(server_.directory); },
          .action = [this](Host) { install(); }},
     };
 }

@@ -202,7 +202,9 @@ StepReply take_member_step(const LocalServer &server, const StepRequest &request
     const Fd lock = restore_files_of(server).lock_step();
     switch (request.kind) {
     case MemberStep::claim:
-        claim_member(server, request);
+        if (const MemberStage stage = claim_member(server, request).stage;
+            request.stops && stage == MemberStage::retiring)
+            stop_server({server, Purpose::step}, NoLock::procedure);
         return {};
     case MemberStep::retire:
         return retire_member(server, request);

@@ -15,7 +15,7 @@ enum class MemberStep : std::uint8_t {
     follow = 4,        // copies the leader's data, and starts the server
     list_old_data = 5, // changes nothing
     remove_old_data = 6,
-    claim = 7, // only writes the member's journal, as retire does first
+    claim = 7, // writes the member's journal, as retire does first
 };
 constexpr MemberStep last_value(MemberStep /*any*/) { return MemberStep::claim; }
 
@@ -35,6 +35,9 @@ struct StepRequest {
     // The sender's release, by which a later one can refuse it. It is empty for 1.6.
     std::string release{};
 
+    // Of claim: it also stops the server. Release 1.6 leaves that to retire.
+    bool stops = false;
+
     [[nodiscard]] bool only_checks() const { return kind == MemberStep::check || kind == MemberStep::list_old_data; }
 
     static void keys(auto &self, auto &key) {
@@ -48,6 +51,7 @@ struct StepRequest {
         key.required("bytes", self.bytes);
         key.optional("tablespaces", self.tablespaces);
         key.optional("release", self.release);
+        key.optional("stops", self.stops);
     }
 };
 

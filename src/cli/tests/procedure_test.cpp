@@ -11,6 +11,7 @@ namespace pg_ha::cli {
 namespace {
 
 // Its trace has "?a1" for the check of step a on host 1, "+a1" for the action, "-a1" for the undo, and each stage.
+// "+b" is the prelude of step b.
 class TracedProcedure : public Procedure {
 public:
     explicit TracedProcedure(Stage stored = 0) : Procedure("test"), stage_(stored) {}
@@ -46,10 +47,10 @@ private:
         return [this, event](const std::string &host) { note(event + host); };
     }
     std::vector<Step> open() override {
-        return {{"a", "", {"1"}, 1, 2, noting("?a"), noting("+a"), noting("-a")},
-                {"b", "", {"1", "2"}, 2, 3, {}, noting("+b"), noting("-b")},
-                {"c", "", {"1"}, 4, 5, {}, noting("+c")},
-                {"d", "", {"2"}, 4, 5, noting("?d"), noting("+d")}};
+        return {{"a", "", {"1"}, 1, 2, [this] { note("?a1"); }, {}, noting("+a"), noting("-a")},
+                {"b", "", {"1", "2"}, 2, 3, {}, [this] { note("+b"); }, noting("+b"), noting("-b")},
+                {"c", "", {"1"}, 4, 5, {}, {}, noting("+c")},
+                {"d", "", {"2"}, 4, 5, [this] { note("?d2"); }, {}, noting("+d")}};
     }
     void prepare() override {}
     Stage stage() const override { return stage_; }
@@ -64,9 +65,9 @@ private:
 };
 
 TEST(Procedure, ContinuesFromEachStage) {
-    const std::vector<std::string> traces = {"?a1 ?d2 confirm 1 +a1 2 +b1 +b2 3 ?d2 4 +c1 +d2 5",
-                                             "?a1 ?d2 confirm +a1 2 +b1 +b2 3 ?d2 4 +c1 +d2 5",
-                                             "?d2 confirm +b1 +b2 3 ?d2 4 +c1 +d2 5",
+    const std::vector<std::string> traces = {"?a1 ?d2 confirm 1 +a1 2 +b +b1 +b2 3 ?d2 4 +c1 +d2 5",
+                                             "?a1 ?d2 confirm +a1 2 +b +b1 +b2 3 ?d2 4 +c1 +d2 5",
+                                             "?d2 confirm +b +b1 +b2 3 ?d2 4 +c1 +d2 5",
                                              "?d2 confirm ?d2 4 +c1 +d2 5",
                                              "confirm +c1 +d2 5",
                                              ""};
@@ -89,17 +90,17 @@ TEST(Procedure, ADryRunOnlyChecksAndListsTheSteps) {
 TEST(Procedure, AFailedActionUndoesTheStepsOfEarlierRunsToo) {
     TracedProcedure procedure(2);
     EXPECT_EQ(procedure.run_until("+b2").at("outcome"), "refused");
-    EXPECT_EQ(procedure.trace, "?d2 confirm +b1 +b2 -b2 -b1 1 -a1");
+    EXPECT_EQ(procedure.trace, "?d2 confirm +b +b1 +b2 -b2 -b1 1 -a1");
 }
 
 TEST(Procedure, AFailedCheckOrAnInterruptionKeepsTheWork) {
     TracedProcedure checked(2);
     EXPECT_EQ(checked.run_until("3 ?d2").at("outcome"), "refused");
-    EXPECT_EQ(checked.trace, "?d2 confirm +b1 +b2 3 ?d2");
+    EXPECT_EQ(checked.trace, "?d2 confirm +b +b1 +b2 3 ?d2");
     TracedProcedure interrupted(2);
     interrupted.is_interrupted = true;
     EXPECT_EQ(interrupted.run_until("+b1").at("error"), "interrupted");
-    EXPECT_EQ(interrupted.trace, "?d2 confirm +b1");
+    EXPECT_EQ(interrupted.trace, "?d2 confirm +b +b1");
 }
 
 TEST(Procedure, NothingIsUndoneAfterThePointOfNoReturn) {
