@@ -4,6 +4,8 @@
 #include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
+#include "os/descriptor.hpp"
+#include "os/file_system.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
@@ -12,12 +14,17 @@
 #include "os/strings.hpp"
 
 #include <algorithm>
+#include <fcntl.h>
 #include <fstream>
+#include <future>
 #include <iostream>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
 namespace {
+
+constexpr std::chrono::milliseconds flush_interval{50};
 
 // A file from another host may include one that is missing here.
 std::string preloaded_by(const std::string &config_file) {
@@ -75,6 +82,22 @@ void remove_target_timeline(const std::string &file) {
     os::write_file(file, text);
 }
 
+// pgBackRest flushes each file after its last byte, and its process is idle until the disk has it all. So the disk
+// begins earlier. A failed write is reported only once, and therefore must not be dropped here.
+void run_while_flushing(const std::string &directory, const std::function<void()> &work) {
+    std::future<void> flushes;
+    std::promise<void> is_working; // its end also ends the thread, for which `flushes` waits
+    flushes = std::async(std::launch::async, [&directory, end = is_working.get_future()] {
+        const Fd file(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+        while (end.wait_for(flush_interval) == std::future_status::timeout)
+            if (::syncfs(file.get()) != 0)
+                fail("flush the file system of", directory);
+    });
+    work();
+    is_working.set_value();
+    flushes.get();
+}
+
 void restore_files(const Repository &repository, const RestorePlan &plan, const PrivateServer &server,
                    const RecoveryOptions &options) {
     // Unless told otherwise, newer versions of pgBackRest refuse a backup that does not lead to the highest timeline.
@@ -96,7 +119,10 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
     if (options.shows_progress)
         call.progress = "restoring backup " + plan.backup.label;
     try {
-        run_pgbackrest(repository, call);
+        if (options.is_urgent && os::has_reliable_syncfs(server.data_directory()))
+            run_while_flushing(server.data_directory(), [&] { run_pgbackrest(repository, call); });
+        else
+            run_pgbackrest(repository, call);
     } catch (const PgBackRestError &error) {
         throw BackupFailure("could not restore backup " + plan.backup.label + ": " + error.what(), error.hint());
     }

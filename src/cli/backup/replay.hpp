@@ -22,6 +22,7 @@ struct RecoveryOptions {
     unsigned processes = 1;           // of pgBackRest, unless the repository has process-max
     std::uint32_t timeline_floor = 0; // the new timeline is above this one, too
     bool shows_progress = true;
+    bool is_urgent = false; // it may slow down the other users of the disk
 
     // Called once if the archive has no commit after the target time. It may archive more WAL and return a new plan.
     std::function<std::optional<RestorePlan>()> extend{};

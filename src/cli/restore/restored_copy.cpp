@@ -117,6 +117,7 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
                  .settings = {{"wal_keep_size", unarchived_wal_size}, {"fsync", "off"}},
                  .processes = std::clamp(std::thread::hardware_concurrency(), 1U, restore_processes_max),
                  .timeline_floor = options.newest_timeline + spare_timelines,
+                 .is_urgent = true,
                  .host = &server});
     if (options.is_beside_member)
         check_can_be_member(recovery, options.role);
