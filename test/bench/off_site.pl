@@ -2,7 +2,7 @@
 #
 # WAL files a second to and from S3 over a long link: the copy to the second repository beside pgBackRest's
 # asynchronous archive-push, and the replay of a restore beside PostgreSQL with the asynchronous archive-get.
-# Also the rate at which the server's archiver stores a backlog in the first repository, locally and over that link.
+# Also the rate at which the server archives a backlog, beside plain PostgreSQL with the asynchronous archive-push.
 # Started by scripts/bench off-site.
 use strict;
 use warnings;
@@ -19,17 +19,19 @@ package DistantStorage {    ## no critic (RequireFilenameMatchesPackage)
     use parent qw(PgHaSpare PgHaNetwork);
 }
 
-my ($files, $milliseconds, @processes);
-GetOptions('files=i' => \$files, 'round-trip=i' => \$milliseconds, 'processes=i' => \@processes) or exit 2;
+my ($files, $milliseconds, $rounds, @processes, @measures);
+GetOptions('files=i' => \$files, 'round-trip=i' => \$milliseconds, 'rounds=i' => \$rounds,
+    'processes=i' => \@processes, 'measure=s' => \@measures) or exit 2;
 Test::More->builder->output('/dev/null');
 STDOUT->autoflush;
 
 my $limit = 1800;
-my $cluster = DistantStorage->new(nodes => [qw(london storage)], segment_mb => 16, limit => 2 * $limit,
-    files => ['slow_link'], settings => "wal_keep_size = 100GB\nmax_wal_size = 100GB\nshared_buffers = 128MB\n");
+my $cluster = DistantStorage->new(nodes => [qw(london plain storage)], segment_mb => 16, limit => 2 * $limit,
+    files => [qw(slow_link slow_flush.so)], settings => "wal_keep_size = 0\nmax_wal_size = 4GB\nshared_buffers = 128MB\n");
 my ($dir, $bin, $data) = ($cluster->dir, $cluster->{bindir}, $cluster->data('london'));
 my $address = $cluster->host_of('storage');
 my $s3 = PgHaS3->new(dir => $dir, host => $address, address => $address, keys => { a => 'b' });
+my @s3_options = ('--s3-endpoint', $s3->endpoint, '--secrets', "$dir/secrets", qw(-o repo1-storage-verify-tls=n));
 
 sub sql { my ($query) = @_; return $cluster->sql('london', $query, $limit); }
 
@@ -48,14 +50,17 @@ sub pgbackrest {
         "--lock-path=$dir/lock", @arguments);
 }
 
+sub waiting_files { my ($name) = @_; return scalar(() = glob $cluster->data($name) . '/pg_wal/archive_status/*.ready'); }
+
 sub await_archiver {
-    return $cluster->poll('london', q{SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ 'ready'}, 0,
-        'the first repository has the WAL', $limit);
+    my ($name) = @_;
+    return $cluster->until_true($limit, "$name has archived its WAL", sub { waiting_files($name) == 0 });
 }
 
 # The files compress to about a tenth.
 sub fill_segments {
-    sql(<<'END') for 1 .. $files;
+    my ($name) = @_;
+    $cluster->sql($name, <<'END', $limit) for 1 .. $files;
 TRUNCATE filler;
 INSERT INTO filler SELECT md5(random()::text) || repeat(' ', 200) FROM generate_series(1, 52000);
 COMMIT;
@@ -67,21 +72,46 @@ END
 # Returns the names of the files.
 sub write_wal {
     my $first = sql('SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
-    fill_segments();
-    await_archiver();
+    fill_segments('london');
+    await_archiver('london');
     return grep { $_ ge $first } map {m{/(\w{24})[.]done}} glob "$data/pg_wal/archive_status/*";
 }
 
-sub print_archiving_rate {
-    my ($place) = @_;
-    await_archiver();
-    my $archiver = sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'});
+sub archiving_rate {
+    my ($name) = @_;
+    await_archiver($name);
+    my $archiver = $cluster->sql($name, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'});
     kill 'STOP', $archiver or $cluster->give_up('there is no archiver');
-    fill_segments();
-    sql('CHECKPOINT');
-    my $waiting = () = glob "$data/pg_wal/archive_status/*.ready";
-    my $rate = $waiting / seconds_of(sub { kill 'CONT', $archiver; await_archiver(); });
-    printf "archiving to %s: %.2f files/s, %.0f MB/s\n", $place, $rate, 16 * $rate;
+    fill_segments($name);
+    $cluster->sql($name, 'CHECKPOINT', $limit);
+    run('sync', '-f', $dir);
+    return waiting_files($name) / seconds_of(sub { kill 'CONT', $archiver; await_archiver($name); });
+}
+
+sub start_plain_server {
+    $cluster->init('plain');
+    $cluster->write_node_settings('plain', shared_preload_libraries => q{''});
+    $cluster->start('plain');
+    return $cluster->sql('plain', 'CREATE TABLE filler (line text)');
+}
+
+# The plain server gets pg_ha's configuration file of pgBackRest, and a stanza of its own.
+sub archive_plainly {
+    my $id = sql('SHOW pg_ha.backup_repository');
+    my @pgbackrest = ('pgbackrest', "--config=$data.pg_ha/backup/$id.conf", '--stanza=plain', "--lock-path=$dir/lock",
+        '--pg1-path=' . $cluster->data('plain'));
+    run(@pgbackrest, qw(stanza-create --no-online));
+    my $command = "@pgbackrest --archive-async --process-max=4 --spool-path=$dir/spool archive-push %p";
+    $cluster->sql('plain', $_) for "ALTER SYSTEM SET archive_command = '$command'", 'SELECT pg_reload_conf()';
+    return;
+}
+
+sub print_archiving_rates {
+    my ($place) = @_;
+    for (1 .. $rounds) {
+        my ($plain, $own) = map { archiving_rate($_) } qw(plain london);
+        printf "%-24s  %18.2f  %13.2f  %5.2f\n", $place, $plain, $own, $own / $plain;
+    }
     return;
 }
 
@@ -122,18 +152,10 @@ sub replay {
     return $result->{replay_seconds};
 }
 
-$cluster->{root}->spawn("$dir/weed.log", qw(ip netns exec), $cluster->namespace('storage'), @PgHaNetwork::as_postgres,
-    $s3->server_command);
-$cluster->start_alone_with_backups;
-sql('CREATE TABLE filler (line text)');
-run($s3->bucket_command('offsite'), '--insecure');
-PgHaCluster::write_file("$dir/secrets", "s3-key=a\ns3-key-secret=b\ncipher-pass=any\n");
-print_archiving_rate('a local directory');
-print "processes  measure  pgBackRest files/s  pg_hactl files/s  ratio\n";
-for my $count (@processes) {
-    $cluster->must('london', qw(backup setup --second --repository s3://offsite/shop --stanza), "own$count",
-        '--s3-endpoint', $s3->endpoint, '--secrets', "$dir/secrets", qw(-o repo1-storage-verify-tls=n -o),
-        "process-max=$count");
+sub compare_copies {
+    my ($count) = @_;
+    $cluster->must('london', qw(backup setup --second --repository s3://offsite/shop --stanza), "own$count", @s3_options,
+        '-o', "process-max=$count");
     $cluster->backup_now('london', '--second');
     $cluster->must('london', qw(backup copy));
 
@@ -142,6 +164,7 @@ for my $count (@processes) {
     kill 'STOP', $worker or $cluster->give_up('there is no config worker');
     $cluster->until_true(60, 'no copy runs',
         sub { !grep { $_ != $worker && PgHaCluster::is_running($_) } PgHaCluster::family($worker) });
+    sql(q{SELECT pg_create_physical_replication_slot('backlog', true)});
     my @names = write_wal();
     $cluster->delay_one_way('clients', 'storage', $milliseconds);
     my $print_row = sub {
@@ -151,12 +174,37 @@ for my $count (@processes) {
     $print_row->('copy', push_plainly("plain$count", @names),
         seconds_of(sub { run($cluster->hactl_command('london', qw(backup copy))) }));
     $print_row->('replay', replay_plainly("own$count"), replay());
+    sql(q{SELECT pg_drop_replication_slot('backlog')});
     $cluster->heal;
     kill 'CONT', $worker;
+    return $cluster->must('london', qw(backup setup --second --off));
 }
-$cluster->must('london', qw(backup setup --second --off));
-$cluster->must('london', qw(backup setup --replace --repository s3://offsite/first --s3-endpoint), $s3->endpoint,
-    '--secrets', "$dir/secrets", qw(-o repo1-storage-verify-tls=n));
-$cluster->delay_one_way('london', 'storage', $milliseconds);
-print_archiving_rate("S3 with a round trip of $milliseconds ms");
+
+sub compare_archiving {
+    print "repository                pgBackRest files/s  pg_ha files/s  ratio\n";
+    start_plain_server();
+    archive_plainly();
+    print_archiving_rates('a local directory');
+    PgHaCluster::write_file("$dir/flush_delay", 200);
+    print_archiving_rates('0.2 s for each flush');
+    unlink "$dir/flush_delay";
+    $cluster->must('london', qw(backup setup --replace --repository s3://offsite/first), @s3_options);
+    archive_plainly();
+    $cluster->delay_one_way($_, 'storage', $milliseconds) for qw(london plain);
+    return print_archiving_rates("S3, round trip of $milliseconds ms");
+}
+
+$cluster->{root}->spawn("$dir/weed.log", qw(ip netns exec), $cluster->namespace('storage'), @PgHaNetwork::as_postgres,
+    $s3->server_command);
+$cluster->node($_)->{command} = [ 'env', "LD_PRELOAD=$dir/slow_flush.so", "PG_HA_FLUSH_DELAY=$dir/flush_delay",
+    'PG_HA_FLUSH_DIRECTORY=' . $cluster->repository, "$bin/postgres", '-D', $cluster->data($_) ] for qw(london plain);
+$cluster->start_alone_with_backups;
+sql('CREATE TABLE filler (line text)');
+run($s3->bucket_command('offsite'), '--insecure');
+PgHaCluster::write_file("$dir/secrets", "s3-key=a\ns3-key-secret=b\ncipher-pass=any\n");
+if (grep { $_ eq 'copy' } @measures) {
+    print "processes  measure  pgBackRest files/s  pg_hactl files/s  ratio\n";
+    compare_copies($_) for @processes;
+}
+compare_archiving() if grep { $_ eq 'archiving' } @measures;
 done_testing();

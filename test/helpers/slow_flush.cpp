@@ -5,6 +5,7 @@
 // holds fsync(), by which PostgreSQL flushes a new segment; commits use fdatasync().
 //
 // While the file that PG_HA_FLUSH_DELAY names exists, every flush of any file first waits for the number of milliseconds in it.
+// If PG_HA_FLUSH_DIRECTORY is set, only the flushes in that directory wait.
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -17,10 +18,20 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static bool has(int fd, const char *file) {
-    char link[64], path[4096] = "";
+static bool read_path(int fd, char (&path)[4096]) {
+    char link[64];
     std::snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
-    if (readlink(link, path, sizeof(path) - 16) <= 0)
+    return readlink(link, path, sizeof(path) - 16) > 0;
+}
+
+static bool is_in(int fd, const char *directory) {
+    char path[4096] = "";
+    return read_path(fd, path) && std::strncmp(path, directory, std::strlen(directory)) == 0;
+}
+
+static bool has(int fd, const char *file) {
+    char path[4096] = "";
+    if (!read_path(fd, path))
         return false;
     for (const char *directory : {"/pg_wal/", ".pg_ha/"}) {
         if (char *name = std::strstr(path, directory)) {
@@ -40,9 +51,10 @@ static bool is_woken() {
 static int sleep_in_child(void *time) { return static_cast<int>(syscall(SYS_nanosleep, time, nullptr)); }
 
 // The kernel shows a process that waits for its vfork() child as it shows one that waits for a disk.
-static void delay() {
+static void delay(int fd) {
     static const char *const path = std::getenv("PG_HA_FLUSH_DELAY");
-    const int file = path ? open(path, O_RDONLY) : -1;
+    static const char *const directory = std::getenv("PG_HA_FLUSH_DIRECTORY");
+    const int file = path && (!directory || is_in(fd, directory)) ? open(path, O_RDONLY) : -1;
     if (file < 0)
         return;
     char text[16] = "";
@@ -59,19 +71,19 @@ static void delay() {
 }
 
 extern "C" int syncfs(int fd) noexcept {
-    delay();
+    delay(fd);
     return static_cast<int>(syscall(SYS_syncfs, fd));
 }
 
 extern "C" int fdatasync(int fd) {
-    delay();
+    delay(fd);
     while (has(fd, "held") || (has(fd, "asleep") && !is_woken()))
         usleep(1000);
     return static_cast<int>(syscall(SYS_fdatasync, fd));
 }
 
 extern "C" int fsync(int fd) {
-    delay();
+    delay(fd);
     while (has(fd, "held_new"))
         usleep(1000);
     static auto *const next = reinterpret_cast<int (*)(int)>(dlsym(RTLD_NEXT, "fsync"));
