@@ -56,6 +56,18 @@ inline bool is_repository_id(std::string_view id) {
            id.find_first_not_of("0123456789abcdef-_", stanza_in(id).size()) == std::string_view::npos;
 }
 
+// The beginning of archive_command and restore_command. PostgreSQL runs both in the data directory.
+inline std::string pgbackrest_for(const std::string &id) {
+    const std::string directory = std::string("\"$") + backup_directory_variable;
+    return "pgbackrest --config=" + directory + "/" + id + ".conf\" --lock-path=" + directory +
+           "/lock\" --stanza=" + std::string(stanza_in(id)) + " --pg1-path=\"$(pwd -P)\"";
+}
+
+// Clusters have stored this text, and the server archives in parallel only while it is equal.
+inline std::string archive_command_for(const std::string &id, const std::string &path = "%p") {
+    return pgbackrest_for(id) + " archive-push \"" + path + "\"";
+}
+
 inline Which which_is(std::string_view id) {
     const bool has_mark =
         is_repository_id(id) && id.substr(id.size() - repository_random_digits).starts_with(second_repository_mark);

@@ -13,6 +13,7 @@
 #include "hooks.hpp"
 #include "jobs/runner.hpp"
 #include "readiness/readiness.hpp"
+#include "repository/parallel_archiver.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
 #include "session/admission.hpp"
@@ -158,6 +159,7 @@ void _PG_init(void) {
     warn_as_first_process();
     gate_install();
     archive_hold_install();
+    parallel_archiver_install();
     routed_install();
     admission_install();
     rewind_source_install();

@@ -176,6 +176,16 @@ section_succeeds($failed, 'A repository host',
     'ssh://pgbackrest@backup1/var/lib/pgbackrest' => "$location -o cmd-ssh=$dir/ssh -o pg1-host-port=$ssh_port");
 $cluster->archive_all($primary);
 
+# The host admits one upload for each lock path.
+my $archiver = $cluster->sql($primary, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'});
+my $log_size = $cluster->log_size($primary);
+kill 'STOP', $archiver;
+$cluster->sql($primary, q{SELECT pg_logical_emit_message(false, 'test', ''), pg_switch_wal()}) for 1 .. 8;
+kill 'CONT', $archiver;
+$cluster->archive_all($primary);
+ok(-d "$dir/host_lock/7", 'a backlog goes to the repository host in parallel');
+unlike($cluster->log_text($primary, $log_size), qr/unable to acquire lock/, 'and no upload locks another out');
+
 # The host's lock is taken when the backup archives its history file, as by the server's archiver.
 # The name of the lock file depends on pgBackRest's version.
 write_program("$dir/bin/pgbackrest", <<"END");

@@ -71,17 +71,13 @@ bool Repository::has_stanza_of(const Repository &other) const {
             (here.starts_with('/') && there.starts_with('/') && std::filesystem::equivalent(here, there, missing)));
 }
 
-// PostgreSQL runs both commands in the data directory.
 std::map<std::string, std::string> Repository::settings() const {
     if (which() == Which::second)
         return {{second_repository_setting, id}};
-    const std::string directory = std::string("\"$") + backup_directory_variable;
-    const std::string pgbackrest = "pgbackrest --config=" + directory + "/" + id + ".conf\" --lock-path=" + directory +
-                                   "/lock\" --stanza=" + stanza() + " --pg1-path=\"$(pwd -P)\"";
     return {{repository_setting, id},
             {"archive_mode", "on"},
-            {"archive_command", pgbackrest + " archive-push \"%p\""},
-            {"restore_command", pgbackrest + " archive-get %f \"%p\""}};
+            {"archive_command", archive_command_for(id)},
+            {"restore_command", pgbackrest_for(id) + " archive-get %f \"%p\""}};
 }
 
 // Only the repository host uses the options pg1-host-*. pgBackRest warns of them in the global section, and ignores

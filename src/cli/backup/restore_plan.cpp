@@ -3,6 +3,8 @@
 
 #include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
+#include "client/wait.hpp"
+#include "driver/repository_transfers.hpp"
 #include "injected_bugs.hpp"
 #include "os/files.hpp"
 #include "timeline_choice.hpp"
@@ -238,6 +240,35 @@ private:
     RestorePlan plan_;
 };
 
+// A primary uploads several segments at once, so the last ones of a listing can have gaps that are no loss. Adds the
+// files that arrive within seconds. If a file is still to be archived, the archive ends before it.
+void close_gaps_of_uploads(const Repository &repository, const RestoreGoal &goal, Catalog &catalog) {
+    constexpr std::chrono::seconds upload_timeout{3};
+    WalArchive &archive = catalog.archive;
+    auto &[timeline, newest] = std::ranges::find_last_if(archive.timelines, [](const auto &entry) {
+                                   return !entry.second.segments.empty(); // a backup's timeline has one at least
+                               }).front();
+    SegmentFiles &files = newest.segments;
+    const std::uint64_t last = files.rbegin()->first;
+    std::uint64_t segment = std::max(files.begin()->first, last - std::min<std::uint64_t>(last, 2 * transfers_max));
+    if (goal.point && repository.which() == Which::first) // the uploads up to it have finished
+        segment = std::max(segment, goal.point->lsn / archive.segment_bytes);
+    for (; segment < last; segment++) {
+        const std::string name = archive.segment_name(timeline, segment);
+        if (files.contains(segment))
+            continue;
+        if (!goal.unarchived_wal.empty() && os::exists(goal.unarchived_wal + "/" + name)) {
+            files.erase(files.lower_bound(segment), files.end());
+            return;
+        }
+        if (goal.overrides.accepts_data_loss ||
+            !poll_until(upload_timeout, [&] { return is_archived(repository, catalog.info, name); }))
+            return;
+        const SegmentFiles now = read_archive(repository, catalog.info).timelines[timeline].segments;
+        files.insert(now.begin(), now.lower_bound(last));
+    }
+}
+
 } // namespace
 
 void RestoreOverrides::declare(CommandLine &line) {
@@ -264,7 +295,9 @@ void RestoreOverrides::finish(const CommandLine &line) {
 RestorePlan choose_plan(const RestoreGoal &goal, const Catalog &catalog) { return Planning(goal, catalog).plan(); }
 
 RestorePlan plan_restore(const Repository &repository, const RestoreGoal &goal) {
-    return choose_plan(goal, read_catalog(repository, read_restorable_info(repository), BackupUse::restore_now));
+    Catalog catalog = read_catalog(repository, read_restorable_info(repository), BackupUse::restore_now);
+    close_gaps_of_uploads(repository, goal, catalog);
+    return choose_plan(goal, catalog);
 }
 
 void print_warnings(const RestorePlan &plan) {

@@ -45,6 +45,9 @@ struct RestoreGoal {
 
     // For a check of a running cluster: the archive must have all segments before this one, and may lack later ones.
     std::optional<std::uint64_t> first_unarchived{};
+
+    // A member's pg_wal, if the restore is going to archive the cluster's last WAL.
+    std::string unarchived_wal{};
 };
 
 struct RestorePlan {

@@ -22,6 +22,14 @@ bool has_no_primary(const Failure &failure) {
     return failure.status() == exit_no_primary || failure.status() == exit_unreachable;
 }
 
+// The primary uploads several segments at once, so one may arrive before those that precede it.
+bool awaits_earlier_upload(Session &primary, const Repository &repository, const std::string &segment) {
+    return repository.which() == Which::first &&
+           primary.value("SELECT pg_catalog.count(*) FROM pg_catalog.pg_ls_archive_statusdir()"
+                         " WHERE name ~ '^[0-9A-F]{24}[.]ready$' AND name < $1 COLLATE \"C\"",
+                         {segment}) != "0";
+}
+
 // Returns false if the server is no longer the primary of that timeline. Waits as long as the archiver makes progress.
 bool wait_until_archived(Session &primary, const Repository &repository, const RepositoryInfo &info,
                          const std::string &segment) {
@@ -32,7 +40,7 @@ bool wait_until_archived(Session &primary, const Repository &repository, const R
     };
     bool is_in_archive = false;
     const auto is_decided = [&] {
-        is_in_archive = is_archived(repository, info, segment);
+        is_in_archive = is_archived(repository, info, segment) && !awaits_earlier_upload(primary, repository, segment);
         return is_in_archive || insertion_timeline(primary) != timeline_in(segment);
     };
     while (!is_decided()) {

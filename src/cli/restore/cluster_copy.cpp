@@ -30,8 +30,10 @@ ClusterCopy::ClusterCopy(const LocalServer &server, RestoreJournal &journal, Res
 // An empty restore point tells the planner that the archive has, or will have, all WAL.
 RestorePlan ClusterCopy::plan_before_stop(RestoreGoal goal) {
     Cluster cluster(server_.conninfo(), Cluster::Sql::any);
-    if (last_wal_problem(repository_, server_.directory).empty())
+    if (last_wal_problem(repository_, server_.directory).empty()) {
         goal.point = archive_restore_point_if_possible(cluster, repository_);
+        goal.unarchived_wal = server_.directory + "/pg_wal";
+    }
     goal.cluster_timeline = cluster_timeline(cluster);
     journal_.newest_timeline = std::max(journal_.newest_timeline, goal.cluster_timeline);
     archive_is_current_ = goal.point.has_value();

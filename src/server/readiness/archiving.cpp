@@ -26,12 +26,12 @@ constexpr std::uint32_t rounds_per_repository_test = 3;
 const char *why_settings_prevent_archiving() {
     const std::string library = config::running_value("archive_library");
     const std::string_view repository = guc_backup_repository;
-    const std::string_view command = XLogArchiveCommand;
+    const std::string command = config::running_value("archive_command");
     if (!XLogArchivingActive())
         return repository.empty() ? nullptr : "backups are set up, but archive_mode is off until a restart";
     if (library.empty() && command.empty())
         return "archive_mode is on, but archive_command is empty";
-    if (!repository.empty() && (!library.empty() || command.find(repository) == std::string_view::npos))
+    if (!repository.empty() && (!library.empty() || !command.contains(repository)))
         return "its archive_command or archive_library is not that of the backups";
     return nullptr;
 }

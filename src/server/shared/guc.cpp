@@ -504,6 +504,16 @@ config_generic *guc_find(const char *name) {
                     errhint("This server version is not supported.")));
 }
 
+void redirect_text_setting(const char *name, char **variable, void (*on_assignment)(const char *, void *)) {
+    config_string *text = as_text(guc_find(name));
+    if (text->check_hook || text->assign_hook)
+        ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("%s already has a check or assign hook", name),
+                        errhint("This server version is not supported.")));
+    *variable = *text->variable;
+    text->variable = variable;
+    text->assign_hook = on_assignment;
+}
+
 AlterSystemStmt *make_alter_system(const char *name, const char *value) {
     AlterSystemStmt *statement = makeNode(AlterSystemStmt);
     statement->setstmt = makeNode(VariableSetStmt);

@@ -83,7 +83,10 @@ config_generic *guc_find(const char *name); // a setting of PostgreSQL's; FATAL:
 void guc_define();                          // from _PG_init
 const char *state_directory();              // resolved path, absolute; valid after guc_define
 const char *secret_file();                  // resolved path
-const char *router_key_file();              // resolved path
+
+// From now on guc.c keeps that setting of PostgreSQL's in `variable`, and only the hook changes the original variable.
+void redirect_text_setting(const char *name, char **variable, void (*on_assignment)(const char *, void *));
+const char *router_key_file(); // resolved path
 bool secret_is_in_data_directory();
 // What keeps this server from taking part, for ha_cluster and the log; null when nothing is missing.
 const char *guc_missing(); // e.g. "pg_ha.node_name is not set"

@@ -12,7 +12,6 @@
 // How: guc.c assigns to a variable of ours, so SHOW tells what the files say; the assign hook sets what recovery reads.
 #include "restore_command.hpp"
 
-#include "compat.hpp"
 #include "entry.hpp"
 #include "guc.hpp"
 #include "shell.hpp"
@@ -23,7 +22,6 @@ extern "C" {
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
 #include "common/archive.h"
-#include "utils/guc_tables.h"
 }
 
 namespace pg_ha {
@@ -40,13 +38,7 @@ void assign(const char *value, void *) {
 } // namespace
 
 void restore_command_install() {
-    config_string *text = as_text(guc_find("restore_command"));
-    if (text->check_hook || text->assign_hook)
-        ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("restore_command already has a check or assign hook"),
-                        errhint("This server version is not supported.")));
-    configured = recoveryRestoreCommand;
-    text->variable = &configured;
-    text->assign_hook = assign;
+    redirect_text_setting("restore_command", &configured, assign);
 }
 
 void restore_command_of_member() {
