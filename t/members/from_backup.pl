@@ -20,7 +20,7 @@ $cluster->must_run($cluster->hactl_command('db1', qw(backup setup --repository),
 my $label = $cluster->backup_now('db1');
 
 # The backup is of an earlier timeline and has an older pg_hba.conf, and only the archive has the WAL that follows it.
-$cluster->archive_all('db1') for 1 .. 3;    # enough for a batch
+$cluster->archive_all('db1') for 1 .. 3;    # some are fetched ahead
 $cluster->switch_over('db1', 'db2');
 $cluster->wait_standby_of($_, 'db2') for qw(db1 db3);
 my $fork = $cluster->sql('db2', 'SELECT pg_walfile_name(pg_current_wal_lsn())');
@@ -75,7 +75,6 @@ subtest 'an interrupted restore is repeated' => sub {
     like($output, qr/^removing what an interrupted.*^restoring backup $label/ms, 'the backup is restored again');
     ok(!$has_copied, 'the primary has sent no copy') or diag($output);
     like($output, qr/^testing \d+ WAL segments of the archive: 100 %$/m, 'the test of the WAL shows its progress');
-    unlike($output, qr/batch of WAL files has failed/, 'no batch of that WAL has failed');
     is(readlink "$data/pg_wal", "$dir/wal", 'the WAL is in --waldir');
     like(PgHaCluster::read_file("$data/pg_hba.conf"), qr/newer than the backup/, 'pg_hba.conf is the present one');
     unlike(PgHaCluster::read_file("$data/postgresql.auto.conf"), qr/restore_command|recovery_target/,

@@ -106,12 +106,11 @@ os::Command command_for(const Repository &repository, const PgBackRestCall &call
         !repository.option("repo1-host").empty() && (call.command == "backup" || call.command == "expire");
     const std::string remote_program = repository.option("repo1-host-cmd");
     const std::string stanza = "--stanza=" + (call.stanza.empty() ? repository.stanza() : call.stanza);
-    const std::string locks = call.lock_directory.empty() ? repository.work_directory() + "/lock" : call.lock_directory;
     std::vector<std::string> words = {find_program("pgbackrest"), "--config=" + repository.config_file()};
     if (is_remote)
         words = {remote_program.empty() ? "pgbackrest" : remote_program, "--no-config", stanza};
     else if (!call.command.starts_with("repo-"))
-        words.insert(words.end(), {stanza, "--lock-path=" + locks});
+        words.insert(words.end(), {stanza, "--lock-path=" + repository.work_directory() + "/lock"});
     if (!call.progress.empty())
         words.insert(words.end(), {"--log-level-console=detail", "--log-level-stderr=off"});
     else

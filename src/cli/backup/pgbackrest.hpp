@@ -35,7 +35,6 @@ struct PgBackRestCall {
     std::chrono::seconds timeout = std::chrono::hours(24 * 365);
     bool returns_warnings = false; // as part of the output
     std::string stanza{};          // in place of the repository's
-    std::string lock_directory{};  // in place of the repository's
 
     // The label of a backup is its local time. No other variable reaches a repository host.
     os::Environment environment = {{"TZ", "UTC"}};

@@ -62,8 +62,7 @@ public:
         : repository_(repository), plan_(std::move(plan)), server_(server), options_(options),
           progress_("replaying WAL", options.shows_progress),
           search_(lsn_value(plan_.backup.start_lsn), plan_.time.value_or(end_of_time)),
-          prefetch_(repository, {server.directory() + "/prefetch", server.data_directory(), plan_.segment_bytes,
-                                 options.processes}) {}
+          prefetch_(repository, {server.directory() + "/prefetch", server.data_directory(), plan_.segment_bytes}) {}
 
     // Returns true if recovery had to end with the archive.
     bool run() {

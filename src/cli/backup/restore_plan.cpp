@@ -243,7 +243,7 @@ private:
 // A primary uploads several segments at once, so the last ones of a listing can have gaps that are no loss. Adds the
 // files that arrive within seconds. If a file is still to be archived, the archive ends before it.
 void close_gaps_of_uploads(const Repository &repository, const RestoreGoal &goal, Catalog &catalog) {
-    constexpr std::chrono::seconds upload_timeout{3};
+    constexpr std::chrono::seconds upload_timeout{10};
     WalArchive &archive = catalog.archive;
     auto &[timeline, newest] = std::ranges::find_last_if(archive.timelines, [](const auto &entry) {
                                    return !entry.second.segments.empty(); // a backup's timeline has one at least

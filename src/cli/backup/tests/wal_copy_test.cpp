@@ -11,6 +11,7 @@
 #include "os/files.hpp"
 
 #include <gtest/gtest.h>
+#include <ranges>
 
 #include <filesystem>
 #include <fstream>
@@ -167,12 +168,12 @@ TEST_F(WalCopy, AGapIsReportedUntilTheReportIsStored) {
     EXPECT_TRUE(is_copied(1, 8));
 }
 
-// The stand-in's batch exits with 0 and archives nothing.
-TEST_F(WalCopy, FilesThatABatchHasNotConfirmedAreCopiedOneByOne) {
+TEST_F(WalCopy, MoreFilesThanTransfersAtOnceAreAllCopied) {
     set_stanzas(17, {backup_in(1, 3)});
-    archive(1, {3, 4, 5, 6, 7, 8});
+    task.first_unarchived = 24;
+    archive(1, std::views::iota(std::uint64_t{3}, task.first_unarchived) | std::ranges::to<std::vector>());
     EXPECT_EQ(copy(), Texts{});
-    for (std::uint64_t segment = 3; segment < 9; segment++)
+    for (std::uint64_t segment = 3; segment < task.first_unarchived; segment++)
         EXPECT_TRUE(is_copied(1, segment));
 }
 
