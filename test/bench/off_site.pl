@@ -27,7 +27,8 @@ STDOUT->autoflush;
 
 my $limit = 1800;
 my $cluster = DistantStorage->new(nodes => [qw(london plain storage)], segment_mb => 16, limit => 2 * $limit,
-    files => [qw(slow_link slow_flush.so)], settings => "wal_keep_size = 0\nmax_wal_size = 4GB\nshared_buffers = 128MB\n");
+    files => [qw(slow_link slow_flush.so)],
+    settings => "wal_keep_size = 0\nmax_wal_size = 4GB\nshared_buffers = 128MB\n");
 my ($dir, $bin, $data) = ($cluster->dir, $cluster->{bindir}, $cluster->data('london'));
 my $address = $cluster->host_of('storage');
 my $s3 = PgHaS3->new(dir => $dir, host => $address, address => $address, keys => { a => 'b' });
@@ -50,7 +51,10 @@ sub pgbackrest {
         "--lock-path=$dir/lock", @arguments);
 }
 
-sub waiting_files { my ($name) = @_; return scalar(() = glob $cluster->data($name) . '/pg_wal/archive_status/*.ready'); }
+sub waiting_files {
+    my ($name) = @_;
+    return scalar(() = glob $cluster->data($name) . '/pg_wal/archive_status/*.ready');
+}
 
 sub await_archiver {
     my ($name) = @_;
@@ -154,8 +158,8 @@ sub replay {
 
 sub compare_copies {
     my ($count) = @_;
-    $cluster->must('london', qw(backup setup --second --repository s3://offsite/shop --stanza), "own$count", @s3_options,
-        '-o', "process-max=$count");
+    $cluster->must('london', qw(backup setup --second --repository s3://offsite/shop --stanza), "own$count",
+        @s3_options, '-o', "process-max=$count");
     $cluster->backup_now('london', '--second');
     $cluster->must('london', qw(backup copy));
 
