@@ -18,17 +18,24 @@ inline constexpr int upload_niceness = 10;
 
 // For each transfer that may run at once, its further options. `config` is the text of the repository's file.
 inline std::vector<std::vector<std::string>> transfer_lanes(std::string_view config) {
+    // Compression, and the first use of large buffers, take most of an upload's CPU time.
+    std::vector<std::string> options;
+    if (config.contains("\ncompress-type=zst\n") && !config.contains("\ncompress-level="))
+        options.emplace_back("--compress-level=1");
+    if (!config.contains("\nbuffer-size="))
+        options.emplace_back("--buffer-size=131072");
     if (!config.contains("\nrepo1-host="))
-        return std::vector<std::vector<std::string>>(transfers_max);
+        return {transfers_max, options};
     std::string_view program = "pgbackrest";
     if (constexpr std::string_view name = "\nrepo1-host-cmd="; config.contains(name))
         program = config.substr(config.find(name) + name.size());
     // By default, sshd drops logins beyond ten at once. The host admits one upload for each lock path. The first lane
     // keeps the usual path, so "pgbackrest stop" on that host still takes effect.
-    std::vector<std::vector<std::string>> lanes(transfers_max / 2);
+    std::vector<std::vector<std::string>> lanes(transfers_max / 2, options);
     for (std::size_t lane = 1; lane < lanes.size(); lane++)
-        lanes[lane] = {std::format(R"(--repo1-host-cmd={} --lock-path="${{PGBACKREST_LOCK_PATH:-/tmp/pgbackrest}}/{}")",
-                                   program.substr(0, program.find('\n')), lane)};
+        lanes[lane].push_back(
+            std::format(R"(--repo1-host-cmd={} --lock-path="${{PGBACKREST_LOCK_PATH:-/tmp/pgbackrest}}/{}")",
+                        program.substr(0, program.find('\n')), lane));
     return lanes;
 }
 

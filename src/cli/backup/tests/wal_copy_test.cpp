@@ -33,6 +33,7 @@ repo-ls) [ ! -d "$2" ] || ls "$2" ;;
 repo-get) cat "$2" || exit 55 ;;
 stanza-upgrade) mv upgraded info && mkdir archive/main/17 ;;
 archive-push)
+    while [ $# -gt 2 ]; do shift; done
     name=${2##*/} to=archive/main/$(ls archive/main | tail -n 1)
     [ ${#name} != 24 ] || { to=$to/${name%????????} name=$name-$(sha1sum <"$2" | cut -c -40); }
     mkdir -p "$to" && cp "$2" "$to/$name" ;;
