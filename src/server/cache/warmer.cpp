@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The child serves one primary, in passes. A pass fetches the primary's working set, finds the blocks that this server
-// lacks and has memory for, and reads them. While the primary is idle, a pass only measures.
+// The child serves one primary, in passes. A pass fetches the primary's working set if that is due, finds the blocks
+// that this server lacks and has memory for, and reads them. While the primary is idle, a pass only measures.
 //
 // The child's shared memory is read-only, so it cannot take a lock. It has one read in progress at a time, at most for
 // half of the time, and none while WAL replay is behind.
@@ -45,8 +45,11 @@ using Seconds = std::chrono::duration<double>;
 // pg_ha.warm_rate, in kB per second.
 int rate_kb = 0;
 
-constexpr Seconds pass_interval_min{10};
-constexpr Seconds rest_max{60};
+constexpr Seconds fetch_interval_min{10};
+
+// The kernel may drop pages at any time, so the cache is measured more often, with at most this share of a core.
+constexpr Seconds rest_min{2}, rest_max{60};
+constexpr double share_of_core = 0.005;
 
 // After so many failed passes in a row, a switchover no longer waits for this server.
 constexpr int attempts = 3;
@@ -94,7 +97,6 @@ public:
 
     [[noreturn]] void run() {
         for (int failures = 0;;) {
-            const Clock::time_point start = Clock::now();
             const Failure failure = run_cpp([this] { pass(); });
             exit_without_primary();
             failures = failure.failed ? failures + 1 : 0;
@@ -102,9 +104,7 @@ public:
                 report_.ratio = report_.pending_bytes = NAN;
                 ereport(LOG, (errmsg("pg_ha: could not warm the cache for a promotion: %s", failure.text)));
             }
-            // A server that cannot keep what it has read must not read all the time.
-            const Seconds rest = std::max(interval_, std::min<Seconds>(Clock::now() - start, rest_max));
-            std::this_thread::sleep_for(failures > 0 && failures < attempts ? Seconds(1) : rest);
+            std::this_thread::sleep_for(failures == 0 ? rest_ : failures < attempts ? Seconds(1) : fetch_interval_min);
         }
     }
 
@@ -122,7 +122,7 @@ private:
         return result;
     }
 
-    // Returns false if the primary is idle, and this server has its working set from an earlier pass.
+    // Returns whether the primary is busy. If it is not, the working set of an earlier pass stays.
     bool fetch_working_set() {
         const ResourceReport primary = member_with(&MemberRow::is_primary).resources;
         if (primary[Resource::pg_ha_version] < first_version_with_list)
@@ -139,13 +139,14 @@ private:
         const double rate = std::abs(accesses - accesses_) / Seconds(Clock::now() - counted_at_).count();
         accesses_ = accesses;
         counted_at_ = Clock::now();
-        if (!wanted_.empty() && rate < busy_blocks_per_second && *PQgetvalue(facts.get(), 0, 1) == 't')
+        const bool is_first = wanted_.empty();
+        if (!is_first && rate < busy_blocks_per_second && *PQgetvalue(facts.get(), 0, 1) == 't')
             return false;
         const Result list = ask(connection, std::string("SELECT ") + PQgetvalue(facts.get(), 0, 0) +
                                                 ".ha_config_peer('working set'::text, ''::text)");
         wanted_ = parse_working_set(PQgetvalue(list.get(), 0, 0));
-        interval_ = std::max(pass_interval_min, Seconds(PQgetlength(list.get(), 0, 0) / list_bytes_per_second));
-        return true;
+        interval_ = std::max(fetch_interval_min, Seconds(PQgetlength(list.get(), 0, 0) / list_bytes_per_second));
+        return !is_first;
     }
 
     // How many blocks the kernel's cache may take. This server's own readers keep up to half of the memory. They do not
@@ -217,21 +218,36 @@ private:
     }
 
     void pass() {
-        const bool may_read = fetch_working_set();
+        const bool is_first = wanted_.empty();
+        if (is_first || Clock::now() - fetched_at_ >= interval_) {
+            is_busy_ = fetch_working_set();
+            fetched_at_ = Clock::now();
+        }
+        const Clock::time_point start = Clock::now();
         std::vector<Region> missing = find_missing();
-        if (!may_read) {
+        if (!is_first && !is_busy_) {
             missing.clear();
             pending_ = 0;
         }
         publish();
+        const Clock::time_point measured = Clock::now();
         for (const Region &region : missing)
             read(region);
+        // A server that reads for long in two passes cannot keep what it reads, and must not read all the time.
+        const Seconds read_before = std::exchange(has_read_, Clock::now() - measured);
+        rest_ = std::max(
+            {rest_min, Seconds(measured - start) / share_of_core, std::min({read_before, has_read_, rest_max})});
     }
 
     Exchange &report_;
     std::string conninfo_;
     std::vector<Region> wanted_;
-    Seconds interval_ = pass_interval_min;
+    bool is_busy_ = false;
+    Seconds interval_ = fetch_interval_min;
+    Clock::time_point fetched_at_;
+
+    // The time until the next pass, and how long the last one has read.
+    Seconds rest_{}, has_read_{};
 
     // The primary's count of accesses to shared_buffers, and its time.
     double accesses_ = 0;
