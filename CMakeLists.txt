@@ -33,11 +33,16 @@ find_program(ccache ccache)
 if(ccache AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
     CCACHE_SLOPPINESS=pch_defines,time_macros ${ccache})
+  # ccache cannot tell what "c++" is, and would then make a precompiled header again for each new modification time.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    list(INSERT CMAKE_CXX_COMPILER_LAUNCHER 1 CCACHE_COMPILERTYPE=gcc)
+  endif()
 endif()
 
 # Several files of a folder are compiled as one: their headers cost more than they do.  So a name has one meaning in its folder.
 option(CMAKE_UNITY_BUILD "Compile several files as one; scripts/compile-commands turns it off" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "Files in one unit; 0 means a whole folder")
+set(CMAKE_UNITY_BUILD_RELOCATABLE ON) # or __FILE__ would name the clone, and ccache would miss
 
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
@@ -68,7 +73,7 @@ function(pg_ha_tests name)
   if(sources)
     add_executable(${name}_tests ${sources})
     target_link_libraries(${name}_tests pg_ha_${name} GTest::gtest GTest::gtest_main Threads::Threads)
-    target_compile_definitions(${name}_tests PRIVATE PG_HA_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+    target_compile_definitions(${name}_tests PRIVATE PG_HA_SOURCE_DIR=".")
     target_compile_options(${name}_tests PRIVATE -O0 -Wno-subobject-linkage) # fixtures of a file, seen in a unity build
     add_test(NAME ${name} COMMAND ${name}_tests)
   endif()
@@ -262,7 +267,7 @@ if(libpq_include AND libpq_library AND json_include)
   add_executable(wal_copy_tests src/cli/backup/tests/wal_copy_test.cpp)
   set_target_properties(wal_copy_tests PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/wal_copy)
   target_link_libraries(wal_copy_tests pg_ha_cli GTest::gtest GTest::gtest_main Threads::Threads)
-  target_compile_definitions(wal_copy_tests PRIVATE PG_HA_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+  target_compile_definitions(wal_copy_tests PRIVATE PG_HA_SOURCE_DIR=".")
   target_compile_options(wal_copy_tests PRIVATE -O0)
   add_test(NAME wal_copy COMMAND wal_copy_tests)
 endif()
@@ -372,6 +377,10 @@ if(promtool)
   add_test(NAME router_alerts COMMAND ${promtool} test rules ${CMAKE_SOURCE_DIR}/contrib/prometheus/pg_ha_router.rules_test.yml)
 endif()
 
+# PG_HA_SOURCE_DIR is relative, so that the tests' objects are the same in each clone.
+get_property(tests DIRECTORY PROPERTY TESTS)
+set_tests_properties(${tests} PROPERTIES WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+
 # The independent ledger of scripts/demo, t/ and the benchmarks.
 if(libpq_include AND libpq_library)
   file(GLOB ledger_sources CONFIGURE_DEPENDS test/ledger/*.cpp)
@@ -447,12 +456,12 @@ foreach(target ${targets})
 endforeach()
 
 # What gets installed contains GCC's C++ library, because a host's own may be older. That copy stays hidden from the
-# host's libraries, which load theirs.
+# host's libraries, which load theirs. std::format also needs a function that the libgcc_s of Debian 12 lacks.
 foreach(program witness router rejoin cli webhook pg_hactl_planted)
   if(TARGET ${program})
     get_target_property(type ${program} TYPE)
     if(type STREQUAL EXECUTABLE)
-      target_link_options(${program} PRIVATE -static-libstdc++ -Wl,--exclude-libs,ALL)
+      target_link_options(${program} PRIVATE -static-libstdc++ -Wl,--exclude-libs,ALL -Wl,-u,__extendbfsf2 -lgcc)
     endif()
   endif()
 endforeach()

@@ -23,10 +23,6 @@ SET proargnames = pg_catalog.array_cat(proargnames, '{health,writable,problems,s
         proallargtypes, '{text,bool,_text,text}'::pg_catalog.regtype[]::pg_catalog.oid[])
 WHERE oid OPERATOR(pg_catalog.=) 'ha_cluster_status()'::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
-COMMENT ON COLUMN ha_cluster.health IS 'healthy, degraded or no primary';
-COMMENT ON COLUMN ha_cluster.writable IS 'Clients can write on the primary now';
-COMMENT ON COLUMN ha_cluster.problems IS 'Why the cluster is not healthy; empty: it is';
-COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first; null: no failover is possible';
 
 UPDATE pg_catalog.pg_proc
 SET proargnames = pg_catalog.array_cat(proargnames, '{problem,cache_warm_ratio}'::pg_catalog.text[]),
@@ -34,11 +30,15 @@ SET proargnames = pg_catalog.array_cat(proargnames, '{problem,cache_warm_ratio}'
     proallargtypes = pg_catalog.array_cat(proallargtypes, '{text,float8}'::pg_catalog.regtype[]::pg_catalog.oid[])
 WHERE oid OPERATOR(pg_catalog.=) 'ha_status()'::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_members AS SELECT * FROM ha_status();
-COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that the member replays next';
-COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
-COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'Share of the primary''s working set that the standby has cached';
 
 /* The library of release 1.6 ignores the argument, so the view also works during a downgrade. */
+CREATE FUNCTION ha_follow(source text) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_follow(text) IS
+    'Restarts this empty server as a follower of another site, and returns the invitation for ha_join(). The source '
+    'is a connection string with a password. It needs a superuser.';
+REVOKE ALL ON FUNCTION ha_follow(text) FROM PUBLIC;
+
 CREATE FUNCTION ha_config_newest(
     versions integer, OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text,
     OUT changes text, OUT settings text, OUT hba text, OUT ident text) RETURNS SETOF record
@@ -56,12 +56,13 @@ COMMENT ON FUNCTION ha_set_replication_tls(text) IS 'Internal: for pg_hactl rota
 REVOKE ALL ON FUNCTION ha_set_replication_tls(text) FROM PUBLIC;
 
 COMMENT ON FUNCTION ha_report_damage(text) IS
-    'Gives this member the defect data_damaged, so that only a forced failover promotes it';
+    'Gives this member the defect data_damaged, so that only a forced failover promotes it. It needs a superuser.';
 
 /* The library admits only superusers and ha_operator. */
 CREATE FUNCTION ha_forget_slot(slot_name text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_forget_slot(text) IS 'Acknowledges that a replication slot was lost with a former primary';
+COMMENT ON FUNCTION ha_forget_slot(text) IS
+    'On the primary, ends the report of a lost replication slot. The standbys then drop their copies of that slot.';
 GRANT EXECUTE ON FUNCTION ha_forget_slot(text) TO PUBLIC;
 
 /* The comment of each object that users need not know begins with the same word. */
@@ -112,12 +113,12 @@ COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
 CREATE FUNCTION ha_config_add_rule(rule text, part text DEFAULT 'hba', first boolean DEFAULT false) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_add_rule(text, text, boolean) IS
-    'On the primary: adds one line to pg_hba.conf, or to pg_ident.conf, on all members';
+    'Adds one line to pg_hba.conf on all members, or with the part "ident" to pg_ident.conf.';
 
 CREATE FUNCTION ha_config_drop_rule(rule text, part text DEFAULT 'hba') RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_drop_rule(text, text) IS
-    'On the primary: removes one of the cluster''s lines of pg_hba.conf, or of pg_ident.conf';
+    'Removes one of the cluster''s lines from pg_hba.conf or pg_ident.conf.';
 
 REVOKE ALL ON FUNCTION ha_config_add_rule(text, text, boolean), ha_config_drop_rule(text, text) FROM PUBLIC;
 
@@ -128,7 +129,28 @@ CREATE FUNCTION ha_cluster_event_log(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 300;
 COMMENT ON FUNCTION ha_cluster_event_log() IS 'Internal: read the view ha_cluster_events instead';
 CREATE VIEW ha_cluster_events AS SELECT * FROM ha_cluster_event_log() ORDER BY at, member, number;
-COMMENT ON VIEW ha_cluster_events IS 'The events of all data nodes that answer, oldest first';
+COMMENT ON VIEW ha_cluster_events IS
+    'The events of all data nodes that answer, oldest first. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_cluster_events.member IS 'The member that has recorded the event';
+COMMENT ON COLUMN ha_cluster_events.number IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_cluster_events.at IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_cluster_events.from_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_cluster_events.to_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_cluster_events.term IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_cluster_events.timeline IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_cluster_events.lsn IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_cluster_events.reason IS 'A description, and the event code';
+COMMENT ON COLUMN ha_cluster_events.code IS 'A description, and the event code';
+COMMENT ON COLUMN ha_cluster_events.old_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_cluster_events.new_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_cluster_events.length IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_cluster_events.at_risk IS 'On the elected server, which commits may be lost';
+COMMENT ON COLUMN ha_cluster_events.cause_code IS
+    'Why the primary was lost: "switchover", clean_stop, "resigned" (it announced its end in another way), "crash" or '
+    '"timeout"';
 
 REVOKE ALL ON FUNCTION ha_cluster_event_log() FROM PUBLIC;
 REVOKE ALL ON ha_cluster_events FROM PUBLIC;
@@ -149,18 +171,24 @@ CREATE FUNCTION ha_job_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 100;
 COMMENT ON FUNCTION ha_job_status() IS 'Internal: read the view ha_jobs instead';
 CREATE VIEW ha_jobs AS SELECT * FROM ha_job_status();
-COMMENT ON VIEW ha_jobs IS 'The last 100 rolling restarts and backups that were requested in SQL, oldest first';
-COMMENT ON COLUMN ha_jobs.state IS 'running, done, failed or cancelled';
-COMMENT ON COLUMN ha_jobs.message IS 'The present step, the result, or the error with its hint';
-COMMENT ON COLUMN ha_jobs.member IS 'The primary that has run the job last; null: none has started it yet';
-COMMENT ON COLUMN ha_jobs.output IS 'The last 4 kB that pg_hactl has printed';
+COMMENT ON VIEW ha_jobs IS
+    'The last 100 rolling restarts and backups that were requested in SQL. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_jobs.id IS 'The job''s number, and its subcommand of pg_hactl';
+COMMENT ON COLUMN ha_jobs.command IS 'The job''s number, and its subcommand of pg_hactl';
+COMMENT ON COLUMN ha_jobs.state IS 'One of "running", "done", "failed" and "cancelled"';
+COMMENT ON COLUMN ha_jobs.message IS 'The current step or the result, and the last 4 kB of output';
+COMMENT ON COLUMN ha_jobs.output IS 'The current step or the result, and the last 4 kB of output';
+COMMENT ON COLUMN ha_jobs.member IS 'The primary that has run the job last';
+COMMENT ON COLUMN ha_jobs.requested_by IS 'Who requested the job, when, and the time of its last output';
+COMMENT ON COLUMN ha_jobs.requested_at IS 'Who requested the job, when, and the time of its last output';
+COMMENT ON COLUMN ha_jobs.updated_at IS 'Who requested the job, when, and the time of its last output';
 
 CREATE FUNCTION ha_rolling_restart(
     dry_run boolean DEFAULT false, end_lock_holders boolean DEFAULT false, accept_slot_loss boolean DEFAULT false,
     accept_unlogged_loss boolean DEFAULT false) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_rolling_restart(boolean, boolean, boolean, boolean) IS
-    'On the primary: starts a job that restarts the members with pending settings, one at a time';
+    'Starts a job that runs "pg_hactl restart --rolling".';
 
 CREATE FUNCTION ha_backup_setup(
     repository text DEFAULT NULL, secrets text DEFAULT NULL, stanza text DEFAULT NULL, s3_endpoint text DEFAULT NULL,
@@ -173,19 +201,21 @@ CREATE FUNCTION ha_backup_setup(
 COMMENT ON FUNCTION ha_backup_setup(
     text, text, text, text, text, text[], integer, boolean, boolean, boolean, boolean, boolean, boolean, boolean,
     boolean, boolean, boolean) IS
-    'On the primary: sets up WAL archiving and backups on all members, and starts a job if they need a restart';
+    'Runs "pg_hactl backup setup", and starts a job if the members need a restart. Pass the lines of a secrets file '
+    'as one string constant, which pg_ha masks in the log. It needs a superuser, and cannot run in a transaction '
+    'block.';
 
 CREATE FUNCTION ha_backup_now(type text DEFAULT 'full', second boolean DEFAULT false) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_backup_now(text, boolean) IS 'On the primary: starts a job that takes a backup';
+COMMENT ON FUNCTION ha_backup_now(text, boolean) IS 'Starts a job that takes a backup.';
 
 CREATE FUNCTION ha_cancel_job(id bigint) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_cancel_job(bigint) IS 'On the primary: stops a running job of ha_jobs';
+COMMENT ON FUNCTION ha_cancel_job(bigint) IS 'Interrupts a running job.';
 
 CREATE FUNCTION ha_doctor(OUT "check" text, OUT member text, OUT problem text, OUT hint text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 5;
-COMMENT ON FUNCTION ha_doctor() IS 'The problems that pg_hactl doctor finds on this host and in the cluster';
+COMMENT ON FUNCTION ha_doctor() IS 'On any member, returns the problems that "pg_hactl doctor" finds there.';
 
 REVOKE ALL ON FUNCTION ha_job_status(), ha_backup_setup(
     text, text, text, text, text, text[], integer, boolean, boolean, boolean, boolean, boolean, boolean, boolean,
@@ -195,3 +225,438 @@ GRANT EXECUTE ON FUNCTION ha_job_status() TO pg_monitor;
 GRANT SELECT ON ha_jobs TO pg_monitor;
 GRANT EXECUTE ON FUNCTION ha_rolling_restart(boolean, boolean, boolean, boolean), ha_backup_now(text, boolean),
     ha_cancel_job(bigint), ha_doctor() TO PUBLIC;
+
+/* The new comments of the earlier objects, from which the reference is made. */
+COMMENT ON FUNCTION ha_is_primary() IS 'Returns true if this server is the primary and may acknowledge commits now.';
+COMMENT ON FUNCTION ha_primary() IS
+    'Returns the primary''s name and address, or nulls if this server knows no primary.';
+COMMENT ON FUNCTION ha_transaction_token() IS
+    'Returns a text that identifies the current transaction. Call it before COMMIT.';
+COMMENT ON FUNCTION ha_transaction_outcome(text) IS
+    'On the primary, returns "committed", "aborted" or "in progress" for a token, even after a failover.';
+COMMENT ON PROCEDURE ha_wait_for(text, interval) IS
+    'Waits until the writes of the token''s transaction are visible on this server. It is not allowed in a repeatable '
+    'read or serializable transaction.';
+COMMENT ON FUNCTION ha_status() IS 'Returns the rows of ha_members. It needs only pg_monitor.';
+COMMENT ON FUNCTION ha_bootstrap() IS
+    'Creates a new cluster and its secret, with this server as the primary. It needs a superuser.';
+COMMENT ON FUNCTION ha_invite(cidr[]) IS
+    'On any member, returns the invitation for ha_join(), which contains the cluster secret. On the only server, call '
+    'it in the database "postgres": it also creates the members'' login, and admits it from the networks (by default '
+    '"samenet"). It needs a superuser.';
+COMMENT ON FUNCTION ha_join(text, text) IS
+    'Restarts this empty server, at the commit, as a clone of the primary and a member of its cluster. The hosts '
+    'default to those of pg_ha.peers. A call that you roll back is a dry run. It needs a superuser.';
+COMMENT ON FUNCTION ha_set_voter(boolean) IS 'Sets pg_ha.voter on this server, as ALTER SYSTEM and a reload would.';
+COMMENT ON FUNCTION ha_remove_member(text) IS 'On the primary, removes a member that is unreachable.';
+COMMENT ON FUNCTION ha_switchover(text) IS
+    'On the primary, makes the target, or else the best standby, the primary without data loss. Through a router, the '
+    'call returns before the promotion, so check ha_primary() afterwards.';
+COMMENT ON FUNCTION ha_request_switchover(text) IS
+    'On any member, asks the primary for a switchover, and returns when it has begun. On a standby, it waits neither '
+    'for copies of logical slots nor for the successor''s cache.';
+COMMENT ON FUNCTION ha_switchover_check(text) IS
+    'On the primary, returns the standby that would take over, and any reason for a refusal except replication slots.';
+COMMENT ON FUNCTION ha_failover(text, boolean) IS
+    'Forces the promotion of this standby when no election can be won. This can lose acknowledged commits. Without '
+    'accept_data_loss, the call fails and describes the possible loss.';
+COMMENT ON FUNCTION ha_failover_check() IS
+    'Returns why this standby would refuse a forced failover, or else the possible data loss.';
+COMMENT ON FUNCTION ha_pause() IS 'On the primary, begins maintenance mode, which disables automatic failover.';
+COMMENT ON FUNCTION ha_resume() IS 'On the primary, ends maintenance mode.';
+COMMENT ON FUNCTION ha_fence(text, text) IS
+    'On the primary, takes a standby out of service until you call ha_unfence().';
+COMMENT ON FUNCTION ha_unfence(text) IS 'On the primary, returns a fenced standby to service.';
+COMMENT ON FUNCTION ha_restart(boolean) IS
+    'Restarts this server in place, unless that would stop writes. If it is the primary, a standby takes over. With '
+    'lower_limits, the primary instead keeps its role, and lowers limits such as max_connections.';
+COMMENT ON FUNCTION ha_restart_status() IS
+    'Returns the settings that need a restart, and why the last restart in place failed. The limits are '
+    'max_connections, max_worker_processes, max_wal_senders, max_prepared_transactions and max_locks_per_transaction. '
+    'It needs only pg_monitor.';
+COMMENT ON FUNCTION ha_rejoin(boolean) IS
+    'Allows the rewind or re-clone of this member although it has acknowledged commits that the primary lacks. This '
+    'discards those commits.';
+COMMENT ON FUNCTION ha_reinit() IS
+    'Restarts this standby in place, and replaces its data with a new copy. It needs a superuser.';
+COMMENT ON FUNCTION ha_clear_damage() IS
+    'Clears this member''s defect data_damaged, and returns false if it had none. It needs a superuser.';
+COMMENT ON FUNCTION ha_set(text, text) IS
+    'On the primary, changes a protocol setting for all members. A rollback does not revert the change.';
+COMMENT ON FUNCTION ha_config_set(text[]) IS
+    'Changes settings on all members, as in ha_config_set(''work_mem'', ''64MB'', ''jit'', ''off'').';
+COMMENT ON FUNCTION ha_config_reset(text[]) IS 'Returns settings to each member''s own value.';
+COMMENT ON FUNCTION ha_config_replace(text, text, text, text) IS
+    'Replaces each part that is not null. If you pass the id of ha_config_current as expected_id, a concurrent change '
+    'makes the call fail with SQLSTATE 40001.';
+COMMENT ON FUNCTION ha_config_undo(bigint) IS
+    'Reverts the last change, or returns to a version. It never changes the setup of backups.';
+COMMENT ON FUNCTION ha_config_apply() IS 'On any member, writes the cluster-wide configuration to its files again.';
+COMMENT ON FUNCTION ha_config_check() IS
+    'On any member, raises an error unless it would start with its current files. It needs only pg_monitor.';
+COMMENT ON FUNCTION ha_grant_operator() IS
+    'Creates the role ha_operator if it is missing, and grants its privileges. It needs a superuser.';
+
+COMMENT ON VIEW ha_cluster IS 'The state of the cluster, in one row.';
+COMMENT ON COLUMN ha_cluster.cluster_id IS 'The cluster''s random ID';
+COMMENT ON COLUMN ha_cluster.node_name IS 'This server''s name and role';
+COMMENT ON COLUMN ha_cluster.role IS 'This server''s name and role';
+COMMENT ON COLUMN ha_cluster.term IS 'The number of the newest election, which equals the primary''s timeline';
+COMMENT ON COLUMN ha_cluster.primary_name IS 'The primary''s name and address';
+COMMENT ON COLUMN ha_cluster.primary_host IS 'The primary''s name and address';
+COMMENT ON COLUMN ha_cluster.primary_port IS 'The primary''s name and address';
+COMMENT ON COLUMN ha_cluster.quorum IS 'This server reaches a majority of the voters';
+COMMENT ON COLUMN ha_cluster.members IS 'The number of members, and of voters';
+COMMENT ON COLUMN ha_cluster.voters IS 'The number of members, and of voters';
+COMMENT ON COLUMN ha_cluster.lease_left IS 'The remaining time of this primary''s lease; zero if it is fenced';
+COMMENT ON COLUMN ha_cluster.synchronous IS 'Replication is synchronous';
+COMMENT ON COLUMN ha_cluster.sync_set IS
+    'The members that can confirm a commit, and how many of them must, including the primary';
+COMMENT ON COLUMN ha_cluster.write_quorum IS
+    'The members that can confirm a commit, and how many of them must, including the primary';
+COMMENT ON COLUMN ha_cluster.unprotected_commits IS
+    'Commits with synchronous_commit below "on" since this server started';
+COMMENT ON COLUMN ha_cluster.config_version IS
+    'The Raft configuration''s version, and whether a majority has stored it';
+COMMENT ON COLUMN ha_cluster.config_in_force IS
+    'The Raft configuration''s version, and whether a majority has stored it';
+COMMENT ON COLUMN ha_cluster.paused IS 'Maintenance mode is on';
+COMMENT ON COLUMN ha_cluster.failover_possible IS 'Whether a standby would take over now, and if not, why not';
+COMMENT ON COLUMN ha_cluster.failover_reason IS 'Whether a standby would take over now, and if not, why not';
+COMMENT ON COLUMN ha_cluster.reason IS 'An explanation of this server''s state, and what to do';
+COMMENT ON COLUMN ha_cluster.hint IS 'An explanation of this server''s state, and what to do';
+COMMENT ON COLUMN ha_cluster.commit_zones IS 'The minimum number of zones that have each commit';
+COMMENT ON COLUMN ha_cluster.expected_failover_time IS 'The expected write downtime if the primary''s host failed now';
+COMMENT ON COLUMN ha_cluster.health IS 'The status "healthy", "degraded" or "no primary", and its reasons';
+COMMENT ON COLUMN ha_cluster.problems IS 'The status "healthy", "degraded" or "no primary", and its reasons';
+COMMENT ON COLUMN ha_cluster.writable IS 'Clients can write on the primary now';
+COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first';
+
+COMMENT ON VIEW ha_members IS 'One row per member. The primary has the newest lag values.';
+COMMENT ON COLUMN ha_members.name IS 'The member''s name, its kind ("data" or "witness") and its role';
+COMMENT ON COLUMN ha_members.kind IS 'The member''s name, its kind ("data" or "witness") and its role';
+COMMENT ON COLUMN ha_members.role IS 'The member''s name, its kind ("data" or "witness") and its role';
+COMMENT ON COLUMN ha_members.liveness IS 'One of "alive", "suspect" and "unreachable"';
+COMMENT ON COLUMN ha_members.is_primary IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.is_self IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.voter IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.in_sync_set IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.priority IS 'Its pg_ha.failover_priority, pg_ha.http_port and pg_ha.zone';
+COMMENT ON COLUMN ha_members.http_port IS 'Its pg_ha.failover_priority, pg_ha.http_port and pg_ha.zone';
+COMMENT ON COLUMN ha_members.zone IS 'Its pg_ha.failover_priority, pg_ha.http_port and pg_ha.zone';
+COMMENT ON COLUMN ha_members.term IS 'Its term and timeline';
+COMMENT ON COLUMN ha_members.timeline IS 'Its term and timeline';
+COMMENT ON COLUMN ha_members.lsn IS 'The end of its flushed WAL, and of its replayed WAL';
+COMMENT ON COLUMN ha_members.replayed_lsn IS 'The end of its flushed WAL, and of its replayed WAL';
+COMMENT ON COLUMN ha_members.lag_bytes IS 'The primary''s WAL that it has not received';
+COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that the member replays next';
+COMMENT ON COLUMN ha_members.streaming IS 'Whether it streams WAL, and is in recovery';
+COMMENT ON COLUMN ha_members.in_recovery IS 'Whether it streams WAL, and is in recovery';
+COMMENT ON COLUMN ha_members.last_heard IS 'The time since its last message to this server';
+COMMENT ON COLUMN ha_members.postgres_host IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.postgres_port IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.peer_host IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.peer_port IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.node_id IS 'Its identity, and a number that grows with each start';
+COMMENT ON COLUMN ha_members.incarnation IS 'Its identity, and a number that grows with each start';
+COMMENT ON COLUMN ha_members.reason IS 'Its own explanation of its state';
+COMMENT ON COLUMN ha_members.fenced IS 'An operator has fenced it';
+COMMENT ON COLUMN ha_members.reason_codes IS
+    'For programs, any of "rewinding", "recloning", read_replica, "delayed", awaits_delay, "stalled", '
+    'removal_planned, link_refused, slots_at_risk, slots_lost, schema_unchecked and lower_limits';
+COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member or the cluster';
+COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'The share of the primary''s working set that the standby has cached';
+
+COMMENT ON VIEW ha_links IS 'One row per link between two members.';
+COMMENT ON COLUMN ha_links.from_node IS 'The two members';
+COMMENT ON COLUMN ha_links.to_node IS 'The two members';
+COMMENT ON COLUMN ha_links.rtt IS 'The round-trip time';
+COMMENT ON COLUMN ha_links.last_heard IS 'The time since the last message, and the consecutive unanswered heartbeats';
+COMMENT ON COLUMN ha_links.missed IS 'The time since the last message, and the consecutive unanswered heartbeats';
+
+COMMENT ON VIEW ha_slots IS
+    'The WAL that this server retains for each other data node, the archive and each user-created slot.';
+COMMENT ON COLUMN ha_slots.member IS 'The member, if any, and the replication slot';
+COMMENT ON COLUMN ha_slots.slot_name IS 'The member, if any, and the replication slot';
+COMMENT ON COLUMN ha_slots.state IS
+    'One of "following", "holding" (the member does not stream), "dropped" (a limit was exceeded) and "none"';
+COMMENT ON COLUMN ha_slots.lsn IS 'The start of the retained WAL, and how much WAL the consumer lacks';
+COMMENT ON COLUMN ha_slots.bytes IS 'The start of the retained WAL, and how much WAL the consumer lacks';
+COMMENT ON COLUMN ha_slots.limit_bytes IS 'The limits in effect for the retained size and time';
+COMMENT ON COLUMN ha_slots.limit_time IS 'The limits in effect for the retained size and time';
+COMMENT ON COLUMN ha_slots.away_since IS 'Since when, and for how long, the member has not streamed';
+COMMENT ON COLUMN ha_slots.away IS 'Since when, and for how long, the member has not streamed';
+COMMENT ON COLUMN ha_slots.reason IS 'Why there is no slot, or a warning';
+
+COMMENT ON VIEW ha_health IS 'One row for each check that this server runs on itself once a second.';
+COMMENT ON COLUMN ha_health."check" IS 'The check, and its value if it applies';
+COMMENT ON COLUMN ha_health.value IS 'The check, and its value if it applies';
+COMMENT ON COLUMN ha_health.problem IS 'What is wrong, if anything, and what to do';
+COMMENT ON COLUMN ha_health.hint IS 'What is wrong, if anything, and what to do';
+
+COMMENT ON VIEW ha_fitness IS 'One row per member, with its defects.';
+COMMENT ON COLUMN ha_fitness.name IS 'The member';
+COMMENT ON COLUMN ha_fitness.can_serve IS 'Whether clients can use it, and whether its defects allow a promotion';
+COMMENT ON COLUMN ha_fitness.can_be_promoted IS 'Whether clients can use it, and whether its defects allow a promotion';
+COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, and a description of the most serious one';
+COMMENT ON COLUMN ha_fitness.detail IS 'The codes of its defects, and a description of the most serious one';
+COMMENT ON COLUMN ha_fitness.promotion_time IS 'The expected time from its election until it accepts writes';
+COMMENT ON COLUMN ha_fitness.received_lag_bytes IS 'The primary''s WAL that it has not received, and has not replayed';
+COMMENT ON COLUMN ha_fitness.replay_lag_bytes IS 'The primary''s WAL that it has not received, and has not replayed';
+
+COMMENT ON VIEW ha_resources IS 'One row per data node, with the resources of its host or cgroup, measured every 2 s.';
+COMMENT ON COLUMN ha_resources.name IS 'The member, and the age of its report';
+COMMENT ON COLUMN ha_resources.age IS 'The member, and the age of its report';
+COMMENT ON COLUMN ha_resources.starved IS 'What the host lacks, of "cpu", "memory", "io" and disk_space';
+COMMENT ON COLUMN ha_resources.cpu_cores IS 'The usable CPUs, and the share of them in use';
+COMMENT ON COLUMN ha_resources.cpu_used_ratio IS 'The usable CPUs, and the share of them in use';
+COMMENT ON COLUMN ha_resources.cpu_pressure_ratio IS 'The share of time in which a process waited for that resource';
+COMMENT ON COLUMN ha_resources.memory_pressure_ratio IS 'The share of time in which a process waited for that resource';
+COMMENT ON COLUMN ha_resources.io_pressure_ratio IS 'The share of time in which a process waited for that resource';
+COMMENT ON COLUMN ha_resources.memory_bytes IS 'All memory, and what is free or reclaimable';
+COMMENT ON COLUMN ha_resources.memory_available_bytes IS 'All memory, and what is free or reclaimable';
+COMMENT ON COLUMN ha_resources.data_disk_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.data_disk_free_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.wal_disk_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.wal_disk_free_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.disk_read_bytes_per_second IS 'All I/O on the devices of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.disk_write_bytes_per_second IS 'All I/O on the devices of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.disk_busy_ratio IS 'All I/O on the devices of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.sessions IS 'Client sessions and their limit';
+COMMENT ON COLUMN ha_resources.max_connections IS 'Client sessions and their limit';
+COMMENT ON COLUMN ha_resources.wal_bytes_per_second IS
+    'The primary''s rate of WAL, and its mean latency of synchronous commits';
+COMMENT ON COLUMN ha_resources.commit_seconds IS
+    'The primary''s rate of WAL, and its mean latency of synchronous commits';
+COMMENT ON COLUMN ha_resources.archive_mode IS 'Whether archive_mode is on, and how long archiving has been failing';
+COMMENT ON COLUMN ha_resources.archive_failure_seconds IS
+    'Whether archive_mode is on, and how long archiving has been failing';
+COMMENT ON COLUMN ha_resources.last_backup_time IS 'The end of the newest base backup, on a primary that archives';
+COMMENT ON COLUMN ha_resources.pending_restart IS 'A changed setting needs a restart';
+COMMENT ON COLUMN ha_resources.server_version IS 'The versions as numbers; 10600 is pg_ha 1.6';
+COMMENT ON COLUMN ha_resources.pg_ha_version IS 'The versions as numbers; 10600 is pg_ha 1.6';
+COMMENT ON COLUMN ha_resources.config_version IS
+    'The loaded version of the cluster-wide configuration, and whether the member deviates from it';
+COMMENT ON COLUMN ha_resources.config_drift IS
+    'The loaded version of the cluster-wide configuration, and whether the member deviates from it';
+COMMENT ON COLUMN ha_resources.second_copied_segments IS
+    'The WAL segment up to which the second repository has a copy, and the consecutive failed copies';
+COMMENT ON COLUMN ha_resources.second_copy_failures IS
+    'The WAL segment up to which the second repository has a copy, and the consecutive failed copies';
+COMMENT ON COLUMN ha_resources.running_backup_seconds IS 'How long the current scheduled backup has run';
+COMMENT ON COLUMN ha_resources.apply_delay_seconds IS
+    'A standby''s recovery_min_apply_delay, and whether it cannot stream before that has passed';
+COMMENT ON COLUMN ha_resources.awaits_apply_delay IS
+    'A standby''s recovery_min_apply_delay, and whether it cannot stream before that has passed';
+COMMENT ON COLUMN ha_resources.cache_warm_ratio IS
+    'The cached share of the primary''s working set, and how much the standby will still read';
+COMMENT ON COLUMN ha_resources.cache_pending_bytes IS
+    'The cached share of the primary''s working set, and how much the standby will still read';
+
+COMMENT ON VIEW ha_events IS 'This server''s last 1,000 events, oldest first. They survive a restart.';
+COMMENT ON COLUMN ha_events.number IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_events.at IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_events.from_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_events.to_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_events.term IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_events.timeline IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_events.lsn IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_events.reason IS 'A description, and the event code';
+COMMENT ON COLUMN ha_events.code IS 'A description, and the event code';
+COMMENT ON COLUMN ha_events.old_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_events.new_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_events.length IS 'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_events.at_risk IS 'On the elected server, which commits may be lost';
+COMMENT ON COLUMN ha_events.cause_code IS
+    'Why the primary was lost: "switchover", clean_stop, "resigned" (it announced its end in another way), "crash" or '
+    '"timeout"';
+
+COMMENT ON VIEW ha_failovers IS 'The rows of ha_events in which the primary changed.';
+COMMENT ON COLUMN ha_failovers.cause IS 'The cause, as a sentence';
+COMMENT ON COLUMN ha_failovers.at IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_failovers.term IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_failovers.old_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_failovers.new_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_failovers.length IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_failovers.at_risk IS 'On the elected server, which commits may be lost';
+COMMENT ON COLUMN ha_failovers.cause_code IS
+    'Why the primary was lost: "switchover", clean_stop, "resigned" (it announced its end in another way), "crash" or '
+    '"timeout"';
+
+COMMENT ON VIEW ha_settings IS 'One row per protocol setting. ha_set() changes them.';
+COMMENT ON COLUMN ha_settings.name IS 'The setting, and the cluster''s value; null if each server uses its own';
+COMMENT ON COLUMN ha_settings.value IS 'The setting, and the cluster''s value; null if each server uses its own';
+COMMENT ON COLUMN ha_settings.own IS 'The value in this server''s files';
+
+COMMENT ON VIEW ha_config_history IS
+    'The newest 1,000 versions of the cluster-wide configuration. Only superusers can read it.';
+COMMENT ON COLUMN ha_config_history.version IS
+    'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_history.id IS 'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_history.changed_at IS 'When the change was made, by whom, and what it was';
+COMMENT ON COLUMN ha_config_history.changed_by IS 'When the change was made, by whom, and what it was';
+COMMENT ON COLUMN ha_config_history.changes IS 'When the change was made, by whom, and what it was';
+COMMENT ON COLUMN ha_config_history.settings IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_history.hba IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_history.ident IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+
+COMMENT ON VIEW ha_config_current IS
+    'The newest version of the cluster-wide configuration. Only superusers can read it.';
+COMMENT ON COLUMN ha_config_current.version IS
+    'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_current.id IS 'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_current.settings IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_current.hba IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_current.ident IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+
+COMMENT ON VIEW ha_config IS
+    'Each member''s value of the cluster-wide settings, and of any setting that needs a restart. Read it in the '
+    'database "postgres".';
+COMMENT ON COLUMN ha_config.member IS 'The data node and the setting';
+COMMENT ON COLUMN ha_config.name IS 'The data node and the setting';
+COMMENT ON COLUMN ha_config.cluster_value IS 'The value in the cluster-wide configuration';
+COMMENT ON COLUMN ha_config.value IS
+    'The running value, the value in the member''s files, and the source of the latter';
+COMMENT ON COLUMN ha_config.configured_value IS
+    'The running value, the value in the member''s files, and the source of the latter';
+COMMENT ON COLUMN ha_config.source IS
+    'The running value, the value in the member''s files, and the source of the latter';
+COMMENT ON COLUMN ha_config.pending_restart IS
+    'Whether the setting needs a restart, and whether another source overrides the cluster''s value';
+COMMENT ON COLUMN ha_config.overridden IS
+    'Whether the setting needs a restart, and whether another source overrides the cluster''s value';
+
+COMMENT ON VIEW ha_config_members IS
+    'The state of the cluster-wide configuration on each data node. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_config_members.member IS 'The data node, and whether it has answered';
+COMMENT ON COLUMN ha_config_members.reachable IS 'The data node, and whether it has answered';
+COMMENT ON COLUMN ha_config_members.version IS 'The version that it has loaded, and whether that is the newest';
+COMMENT ON COLUMN ha_config_members.up_to_date IS 'The version that it has loaded, and whether that is the newest';
+COMMENT ON COLUMN ha_config_members.delayed IS 'Its WAL replay is delayed or paused';
+COMMENT ON COLUMN ha_config_members.pending_restart IS 'A setting needs a restart';
+COMMENT ON COLUMN ha_config_members.problem IS 'How it differs, or why it has not answered';
+
+COMMENT ON VIEW ha_backups IS 'The state of the first backup repository, in one row.';
+COMMENT ON COLUMN ha_backups.configured IS 'Backups have been set up';
+COMMENT ON COLUMN ha_backups.last_backup_at IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_backups.last_backup_age IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_backups.last_backup_label IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_backups.last_full_backup_at IS 'The end of the last full backup';
+COMMENT ON COLUMN ha_backups.last_verify_at IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_backups.last_verify_age IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_backups.restore_time IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_backups.restorable_from IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_backups.restorable_to IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now';
+COMMENT ON COLUMN ha_backups.last_failure_at IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_backups.problem IS 'What needs attention now';
+
+COMMENT ON VIEW ha_backup_history IS
+    'About the last 200 backups and restore tests. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_backup_history.finished_at IS 'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_backup_history.duration IS 'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_backup_history.restore_time IS 'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_backup_history.kind IS 'One of "full", "diff", "incr", "verify" and "check"';
+COMMENT ON COLUMN ha_backup_history.outcome IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_backup_history.detail IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_backup_history.member IS 'The member that made the run, and the backup';
+COMMENT ON COLUMN ha_backup_history.label IS 'The member that made the run, and the backup';
+
+COMMENT ON VIEW ha_second_backups IS 'The state of the second backup repository.';
+COMMENT ON COLUMN ha_second_backups.configured IS 'Backups have been set up';
+COMMENT ON COLUMN ha_second_backups.last_backup_at IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_second_backups.last_backup_age IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_second_backups.last_backup_label IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_second_backups.last_full_backup_at IS 'The end of the last full backup';
+COMMENT ON COLUMN ha_second_backups.last_verify_at IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_second_backups.last_verify_age IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_second_backups.restore_time IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_second_backups.restorable_from IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_second_backups.restorable_to IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_second_backups.running IS 'What the schedule runs on this member now';
+COMMENT ON COLUMN ha_second_backups.last_failure_at IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_second_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_second_backups.problem IS 'What needs attention now';
+
+COMMENT ON VIEW ha_second_backup_history IS 'The backups and restore tests of the second repository.';
+COMMENT ON COLUMN ha_second_backup_history.finished_at IS
+    'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_second_backup_history.duration IS
+    'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_second_backup_history.restore_time IS
+    'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_second_backup_history.kind IS 'One of "full", "diff", "incr", "verify" and "check"';
+COMMENT ON COLUMN ha_second_backup_history.outcome IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_second_backup_history.detail IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_second_backup_history.member IS 'The member that made the run, and the backup';
+COMMENT ON COLUMN ha_second_backup_history.label IS 'The member that made the run, and the backup';
+
+COMMENT ON VIEW ha_routed_sessions IS 'One row for each backend on this server that a router uses.';
+COMMENT ON COLUMN ha_routed_sessions.pid IS 'The backend, or 0 and the pool for a pooled client without a backend';
+COMMENT ON COLUMN ha_routed_sessions.pool_database IS
+    'The backend, or 0 and the pool for a pooled client without a backend';
+COMMENT ON COLUMN ha_routed_sessions.pool_user IS
+    'The backend, or 0 and the pool for a pooled client without a backend';
+COMMENT ON COLUMN ha_routed_sessions.router_address IS 'The router''s address';
+COMMENT ON COLUMN ha_routed_sessions.read_only IS 'The backend serves the read port, or reads of the split port';
+COMMENT ON COLUMN ha_routed_sessions.can_move IS
+    'Whether the session can continue on another server after a failover, and after a switchover';
+COMMENT ON COLUMN ha_routed_sessions.survives_switchover IS
+    'Whether the session can continue on another server after a failover, and after a switchover';
+COMMENT ON COLUMN ha_routed_sessions.reason_code IS
+    'Why it cannot move: temporary_objects, advisory_locks, transaction_locks, held_cursors, "listen", loaded_code, '
+    '"settings", "password", "replication", chained_transaction, unlogged_tables, random_seed, "backup", '
+    'prepared_statements, "protocol", unreadable_message, "login", transaction_lost or client_lost_lock';
+COMMENT ON COLUMN ha_routed_sessions.reason IS 'Why it cannot move, as a sentence';
+
+COMMENT ON VIEW ha_pools IS 'One row per pool that has a backend on this server.';
+COMMENT ON COLUMN ha_pools.datname IS 'The pool''s database, role and limit on shared backends';
+COMMENT ON COLUMN ha_pools.usename IS 'The pool''s database, role and limit on shared backends';
+COMMENT ON COLUMN ha_pools.pool_size IS 'The pool''s database, role and limit on shared backends';
+COMMENT ON COLUMN ha_pools.clients IS 'Its clients, and those in its queue';
+COMMENT ON COLUMN ha_pools.waiting_clients IS 'Its clients, and those in its queue';
+COMMENT ON COLUMN ha_pools.active_backends IS
+    'Its backends that are in use, free, and kept by a client between transactions';
+COMMENT ON COLUMN ha_pools.idle_backends IS
+    'Its backends that are in use, free, and kept by a client between transactions';
+COMMENT ON COLUMN ha_pools.kept_backends IS
+    'Its backends that are in use, free, and kept by a client between transactions';
+COMMENT ON COLUMN ha_pools.longest_wait IS 'How long the first client in the queue has waited';
+COMMENT ON COLUMN ha_pools.waits IS 'The number and total duration of finished waits';
+COMMENT ON COLUMN ha_pools.total_wait IS 'The number and total duration of finished waits';
+COMMENT ON COLUMN ha_pools.router_address IS 'The router''s address';
+
+COMMENT ON VIEW ha_pooled_backends IS 'One row per pooled backend on this server.';
+COMMENT ON COLUMN ha_pooled_backends.pid IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.datname IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.usename IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.client_addr IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.application_name IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.state IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.client_id IS 'Its current or last client, as in the console''s SHOW CLIENTS';
+COMMENT ON COLUMN ha_pooled_backends.kept IS 'That client keeps the backend between transactions';
+COMMENT ON COLUMN ha_pooled_backends.reason_code IS
+    'Why the client keeps it, as a code of ha_routed_sessions or backend_memory, and as a sentence';
+COMMENT ON COLUMN ha_pooled_backends.reason IS
+    'Why the client keeps it, as a code of ha_routed_sessions or backend_memory, and as a sentence';
+COMMENT ON COLUMN ha_pooled_backends.router_address IS 'The router''s address';

@@ -4,8 +4,9 @@
    ha_operator operate the cluster. A function that is granted to PUBLIC checks its caller itself; that grant is written
    out because ALTER DEFAULT PRIVILEGES may have removed the default.
 
-   Each object has a comment. That of an object which users need not know begins with "Internal:", and
-   docs/reference/sql.md lists it under "Internal objects".
+   Each object and each column of a view has a comment, from which scripts/reference makes docs/reference/sql.md. That
+   page describes columns with the same comment together. The comment of an object which users need not know begins with
+   "Internal:".
 
    Make each change both here and in the newest update script; t/releases/update.pl compares the results. New columns
    and arguments come last, because the library also serves databases that keep the SQL of an earlier release. */
@@ -16,29 +17,28 @@
 
 CREATE FUNCTION ha_is_primary() RETURNS boolean
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
-COMMENT ON FUNCTION ha_is_primary() IS
-    'Is this server the primary of its cluster, and may it acknowledge commits at this moment?';
+COMMENT ON FUNCTION ha_is_primary() IS 'Returns true if this server is the primary and may acknowledge commits now.';
 
 CREATE FUNCTION ha_primary(OUT name text, OUT host text, OUT port integer) RETURNS record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL SAFE;
 COMMENT ON FUNCTION ha_primary() IS
-    'The primary as far as this server knows, and where its postmaster listens; nulls if none is known';
+    'Returns the primary''s name and address, or nulls if this server knows no primary.';
 
 CREATE FUNCTION ha_transaction_token() RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_transaction_token() IS
-    'Names this transaction; ask for it before COMMIT, so that ha_transaction_outcome() can tell what became of it';
+    'Returns a text that identifies the current transaction. Call it before COMMIT.';
 
 CREATE FUNCTION ha_transaction_outcome(token text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_transaction_outcome(text) IS
-    'On the primary: committed, aborted or in progress, for a COMMIT whose answer was lost, perhaps on an earlier '
-    'primary';
+    'On the primary, returns "committed", "aborted" or "in progress" for a token, even after a failover.';
 
 CREATE PROCEDURE ha_wait_for(token text, patience interval DEFAULT '10 s')
     AS 'MODULE_PATHNAME' LANGUAGE C;
 COMMENT ON PROCEDURE ha_wait_for(text, interval) IS
-    'On any server, before reading: waits until it has what the transaction of ha_transaction_token() wrote';
+    'Waits until the writes of the token''s transaction are visible on this server. It is not allowed in a repeatable '
+    'read or serializable transaction.';
 
 -- ---- the cluster and its members ----------------------------------------------------------------
 
@@ -53,27 +53,40 @@ CREATE FUNCTION ha_cluster_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED;
 COMMENT ON FUNCTION ha_cluster_status() IS 'Internal: read the view ha_cluster instead';
 CREATE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
-COMMENT ON VIEW ha_cluster IS
-    'The cluster in one row: who leads, who decides, whether a failover is possible, and why not';
-COMMENT ON COLUMN ha_cluster.quorum IS 'This server hears a majority of the voters';
-COMMENT ON COLUMN ha_cluster.lease_left IS
-    'How long this server may still acknowledge commits without hearing a majority; zero: fenced';
-COMMENT ON COLUMN ha_cluster.sync_set IS 'Members whose flush counts for a commit';
+COMMENT ON VIEW ha_cluster IS 'The state of the cluster, in one row.';
+COMMENT ON COLUMN ha_cluster.cluster_id IS 'The cluster''s random ID';
+COMMENT ON COLUMN ha_cluster.node_name IS 'This server''s name and role';
+COMMENT ON COLUMN ha_cluster.role IS 'This server''s name and role';
+COMMENT ON COLUMN ha_cluster.term IS 'The number of the newest election, which equals the primary''s timeline';
+COMMENT ON COLUMN ha_cluster.primary_name IS 'The primary''s name and address';
+COMMENT ON COLUMN ha_cluster.primary_host IS 'The primary''s name and address';
+COMMENT ON COLUMN ha_cluster.primary_port IS 'The primary''s name and address';
+COMMENT ON COLUMN ha_cluster.quorum IS 'This server reaches a majority of the voters';
+COMMENT ON COLUMN ha_cluster.members IS 'The number of members, and of voters';
+COMMENT ON COLUMN ha_cluster.voters IS 'The number of members, and of voters';
+COMMENT ON COLUMN ha_cluster.lease_left IS 'The remaining time of this primary''s lease; zero if it is fenced';
+COMMENT ON COLUMN ha_cluster.synchronous IS 'Replication is synchronous';
+COMMENT ON COLUMN ha_cluster.sync_set IS
+    'The members that can confirm a commit, and how many of them must, including the primary';
 COMMENT ON COLUMN ha_cluster.write_quorum IS
-    'How many members of the sync set, the primary included, must have flushed a commit';
+    'The members that can confirm a commit, and how many of them must, including the primary';
 COMMENT ON COLUMN ha_cluster.unprotected_commits IS
-    'Commits since this server was started whose sessions asked for less than the quorum';
-COMMENT ON COLUMN ha_cluster.config_in_force IS 'A majority of the voters has stored this configuration';
-COMMENT ON COLUMN ha_cluster.reason IS 'Why this server is what it is';
-COMMENT ON COLUMN ha_cluster.hint IS 'What to do about it';
-COMMENT ON COLUMN ha_cluster.commit_zones IS
-    'In how many zones each commit is, at least: 2, or 1 where no other is alive';
-COMMENT ON COLUMN ha_cluster.expected_failover_time IS
-    'Expected write downtime if the primary''s host failed now; null: no failover is possible';
-COMMENT ON COLUMN ha_cluster.health IS 'healthy, degraded or no primary';
+    'Commits with synchronous_commit below "on" since this server started';
+COMMENT ON COLUMN ha_cluster.config_version IS
+    'The Raft configuration''s version, and whether a majority has stored it';
+COMMENT ON COLUMN ha_cluster.config_in_force IS
+    'The Raft configuration''s version, and whether a majority has stored it';
+COMMENT ON COLUMN ha_cluster.paused IS 'Maintenance mode is on';
+COMMENT ON COLUMN ha_cluster.failover_possible IS 'Whether a standby would take over now, and if not, why not';
+COMMENT ON COLUMN ha_cluster.failover_reason IS 'Whether a standby would take over now, and if not, why not';
+COMMENT ON COLUMN ha_cluster.reason IS 'An explanation of this server''s state, and what to do';
+COMMENT ON COLUMN ha_cluster.hint IS 'An explanation of this server''s state, and what to do';
+COMMENT ON COLUMN ha_cluster.commit_zones IS 'The minimum number of zones that have each commit';
+COMMENT ON COLUMN ha_cluster.expected_failover_time IS 'The expected write downtime if the primary''s host failed now';
+COMMENT ON COLUMN ha_cluster.health IS 'The status "healthy", "degraded" or "no primary", and its reasons';
+COMMENT ON COLUMN ha_cluster.problems IS 'The status "healthy", "degraded" or "no primary", and its reasons';
 COMMENT ON COLUMN ha_cluster.writable IS 'Clients can write on the primary now';
-COMMENT ON COLUMN ha_cluster.problems IS 'Why the cluster is not healthy; empty: it is';
-COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first; null: no failover is possible';
+COMMENT ON COLUMN ha_cluster.successor IS 'The standby that would be promoted first';
 
 CREATE FUNCTION ha_status(
     OUT name text, OUT kind text, OUT role text, OUT liveness text, OUT is_primary boolean, OUT is_self boolean,
@@ -84,18 +97,42 @@ CREATE FUNCTION ha_status(
     OUT http_port integer, OUT zone text, OUT fenced boolean, OUT reason_codes text[], OUT problem text,
     OUT cache_warm_ratio double precision) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
-COMMENT ON FUNCTION ha_status() IS 'One row per member of the cluster, as this server sees it';
+COMMENT ON FUNCTION ha_status() IS 'Returns the rows of ha_members. It needs only pg_monitor.';
 CREATE VIEW ha_members AS SELECT * FROM ha_status();
-COMMENT ON VIEW ha_members IS 'One row per member of the cluster, as this server sees it';
-COMMENT ON COLUMN ha_members.lag_bytes IS 'WAL behind the primary''s flushed position';
+COMMENT ON VIEW ha_members IS 'One row per member. The primary has the newest lag values.';
+COMMENT ON COLUMN ha_members.name IS 'The member''s name, its kind ("data" or "witness") and its role';
+COMMENT ON COLUMN ha_members.kind IS 'The member''s name, its kind ("data" or "witness") and its role';
+COMMENT ON COLUMN ha_members.role IS 'The member''s name, its kind ("data" or "witness") and its role';
+COMMENT ON COLUMN ha_members.liveness IS 'One of "alive", "suspect" and "unreachable"';
+COMMENT ON COLUMN ha_members.is_primary IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.is_self IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.voter IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.in_sync_set IS 'Whether it is the primary, is this server, votes, and can confirm commits';
+COMMENT ON COLUMN ha_members.priority IS 'Its pg_ha.failover_priority, pg_ha.http_port and pg_ha.zone';
+COMMENT ON COLUMN ha_members.http_port IS 'Its pg_ha.failover_priority, pg_ha.http_port and pg_ha.zone';
+COMMENT ON COLUMN ha_members.zone IS 'Its pg_ha.failover_priority, pg_ha.http_port and pg_ha.zone';
+COMMENT ON COLUMN ha_members.term IS 'Its term and timeline';
+COMMENT ON COLUMN ha_members.timeline IS 'Its term and timeline';
+COMMENT ON COLUMN ha_members.lsn IS 'The end of its flushed WAL, and of its replayed WAL';
+COMMENT ON COLUMN ha_members.replayed_lsn IS 'The end of its flushed WAL, and of its replayed WAL';
+COMMENT ON COLUMN ha_members.lag_bytes IS 'The primary''s WAL that it has not received';
 COMMENT ON COLUMN ha_members.lag IS 'How long ago the primary had the WAL that the member replays next';
-COMMENT ON COLUMN ha_members.last_heard IS 'Time since this server last heard the member directly';
-COMMENT ON COLUMN ha_members.zone IS 'Its pg_ha.zone';
-COMMENT ON COLUMN ha_members.fenced IS 'An operator has taken it out of play, with ha_fence()';
+COMMENT ON COLUMN ha_members.streaming IS 'Whether it streams WAL, and is in recovery';
+COMMENT ON COLUMN ha_members.in_recovery IS 'Whether it streams WAL, and is in recovery';
+COMMENT ON COLUMN ha_members.last_heard IS 'The time since its last message to this server';
+COMMENT ON COLUMN ha_members.postgres_host IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.postgres_port IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.peer_host IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.peer_port IS 'Its advertised addresses';
+COMMENT ON COLUMN ha_members.node_id IS 'Its identity, and a number that grows with each start';
+COMMENT ON COLUMN ha_members.incarnation IS 'Its identity, and a number that grows with each start';
+COMMENT ON COLUMN ha_members.reason IS 'Its own explanation of its state';
+COMMENT ON COLUMN ha_members.fenced IS 'An operator has fenced it';
 COMMENT ON COLUMN ha_members.reason_codes IS
-    'For programs: any of rewinding, recloning, lower_limits, read_replica and removal_planned';
-COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member, or with the cluster; null: nothing';
-COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'Share of the primary''s working set that the standby has cached';
+    'For programs, any of "rewinding", "recloning", read_replica, "delayed", awaits_delay, "stalled", '
+    'removal_planned, link_refused, slots_at_risk, slots_lost, schema_unchecked and lower_limits';
+COMMENT ON COLUMN ha_members.problem IS 'What is wrong with the member or the cluster';
+COMMENT ON COLUMN ha_members.cache_warm_ratio IS 'The share of the primary''s working set that the standby has cached';
 
 CREATE FUNCTION ha_link_status(
     OUT from_node text, OUT to_node text, OUT rtt interval, OUT last_heard interval, OUT missed integer)
@@ -103,7 +140,12 @@ CREATE FUNCTION ha_link_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 20;
 COMMENT ON FUNCTION ha_link_status() IS 'Internal: read the view ha_links instead';
 CREATE VIEW ha_links AS SELECT * FROM ha_link_status();
-COMMENT ON VIEW ha_links IS 'Who hears whom: round-trip time, when last heard, heartbeats missed in a row';
+COMMENT ON VIEW ha_links IS 'One row per link between two members.';
+COMMENT ON COLUMN ha_links.from_node IS 'The two members';
+COMMENT ON COLUMN ha_links.to_node IS 'The two members';
+COMMENT ON COLUMN ha_links.rtt IS 'The round-trip time';
+COMMENT ON COLUMN ha_links.last_heard IS 'The time since the last message, and the consecutive unanswered heartbeats';
+COMMENT ON COLUMN ha_links.missed IS 'The time since the last message, and the consecutive unanswered heartbeats';
 
 CREATE FUNCTION ha_slot_status(
     OUT member text, OUT slot_name text, OUT state text, OUT lsn pg_lsn, OUT bytes bigint, OUT limit_bytes bigint,
@@ -112,15 +154,18 @@ CREATE FUNCTION ha_slot_status(
 COMMENT ON FUNCTION ha_slot_status() IS 'Internal: read the view ha_slots instead';
 CREATE VIEW ha_slots AS SELECT * FROM ha_slot_status();
 COMMENT ON VIEW ha_slots IS
-    'What WAL this server keeps for each of the other data nodes and for the archive, how much, and up to which limit';
+    'The WAL that this server retains for each other data node, the archive and each user-created slot.';
+COMMENT ON COLUMN ha_slots.member IS 'The member, if any, and the replication slot';
+COMMENT ON COLUMN ha_slots.slot_name IS 'The member, if any, and the replication slot';
 COMMENT ON COLUMN ha_slots.state IS
-    'following; holding: it does not stream; dropped: beyond a limit, it has to be cloned again; none: see reason';
-COMMENT ON COLUMN ha_slots.lsn IS 'WAL is kept from here on';
-COMMENT ON COLUMN ha_slots.bytes IS 'WAL that the member lacks';
-COMMENT ON COLUMN ha_slots.limit_bytes IS
-    'pg_ha.retention_size, or what max_slot_wal_keep_size or the disk leave of it';
-COMMENT ON COLUMN ha_slots.away_since IS 'Since when this server has not seen it streaming; null: it does';
-COMMENT ON COLUMN ha_slots.limit_time IS 'pg_ha.retention_time; null: no limit';
+    'One of "following", "holding" (the member does not stream), "dropped" (a limit was exceeded) and "none"';
+COMMENT ON COLUMN ha_slots.lsn IS 'The start of the retained WAL, and how much WAL the consumer lacks';
+COMMENT ON COLUMN ha_slots.bytes IS 'The start of the retained WAL, and how much WAL the consumer lacks';
+COMMENT ON COLUMN ha_slots.limit_bytes IS 'The limits in effect for the retained size and time';
+COMMENT ON COLUMN ha_slots.limit_time IS 'The limits in effect for the retained size and time';
+COMMENT ON COLUMN ha_slots.away_since IS 'Since when, and for how long, the member has not streamed';
+COMMENT ON COLUMN ha_slots.away IS 'Since when, and for how long, the member has not streamed';
+COMMENT ON COLUMN ha_slots.reason IS 'Why there is no slot, or a warning';
 
 REVOKE ALL ON FUNCTION ha_cluster_status(), ha_status(), ha_link_status(), ha_slot_status() FROM PUBLIC;
 REVOKE ALL ON ha_cluster, ha_members, ha_links, ha_slots FROM PUBLIC;
@@ -134,10 +179,11 @@ CREATE FUNCTION ha_health_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 7;
 COMMENT ON FUNCTION ha_health_status() IS 'Internal: read the view ha_health instead';
 CREATE VIEW ha_health AS SELECT * FROM ha_health_status();
-COMMENT ON VIEW ha_health IS 'Troubles of this server that clients notice too late, looked at once a second';
-COMMENT ON COLUMN ha_health.value IS 'In the unit that the name ends with; null: does not apply here';
-COMMENT ON COLUMN ha_health.problem IS 'Null: there is none';
-COMMENT ON COLUMN ha_health.hint IS 'What to do about it';
+COMMENT ON VIEW ha_health IS 'One row for each check that this server runs on itself once a second.';
+COMMENT ON COLUMN ha_health."check" IS 'The check, and its value if it applies';
+COMMENT ON COLUMN ha_health.value IS 'The check, and its value if it applies';
+COMMENT ON COLUMN ha_health.problem IS 'What is wrong, if anything, and what to do';
+COMMENT ON COLUMN ha_health.hint IS 'What is wrong, if anything, and what to do';
 
 CREATE FUNCTION ha_fitness_status(
     OUT name text, OUT can_serve boolean, OUT can_be_promoted boolean, OUT reasons text[], OUT detail text,
@@ -145,12 +191,15 @@ CREATE FUNCTION ha_fitness_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
 COMMENT ON FUNCTION ha_fitness_status() IS 'Internal: read the view ha_fitness instead';
 CREATE VIEW ha_fitness AS SELECT * FROM ha_fitness_status();
-COMMENT ON VIEW ha_fitness IS 'Whether each member can serve clients and be promoted; nulls if that is unknown';
-COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, most serious first; empty: it has none';
-COMMENT ON COLUMN ha_fitness.detail IS 'Describes the most serious defect';
-COMMENT ON COLUMN ha_fitness.promotion_time IS 'Expected time from winning an election to accepting writes';
-COMMENT ON COLUMN ha_fitness.received_lag_bytes IS 'WAL of the primary that the member has not received';
-COMMENT ON COLUMN ha_fitness.replay_lag_bytes IS 'WAL of the primary that the member has not replayed';
+COMMENT ON VIEW ha_fitness IS 'One row per member, with its defects.';
+COMMENT ON COLUMN ha_fitness.name IS 'The member';
+COMMENT ON COLUMN ha_fitness.can_serve IS 'Whether clients can use it, and whether its defects allow a promotion';
+COMMENT ON COLUMN ha_fitness.can_be_promoted IS 'Whether clients can use it, and whether its defects allow a promotion';
+COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, and a description of the most serious one';
+COMMENT ON COLUMN ha_fitness.detail IS 'The codes of its defects, and a description of the most serious one';
+COMMENT ON COLUMN ha_fitness.promotion_time IS 'The expected time from its election until it accepts writes';
+COMMENT ON COLUMN ha_fitness.received_lag_bytes IS 'The primary''s WAL that it has not received, and has not replayed';
+COMMENT ON COLUMN ha_fitness.replay_lag_bytes IS 'The primary''s WAL that it has not received, and has not replayed';
 
 -- The columns after "starved" are those of resource_table in src/core/resources.hpp, in its order.
 CREATE FUNCTION ha_resource_status(
@@ -169,9 +218,58 @@ CREATE FUNCTION ha_resource_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 3;
 COMMENT ON FUNCTION ha_resource_status() IS 'Internal: read the view ha_resources instead';
 CREATE VIEW ha_resources AS SELECT * FROM ha_resource_status();
-COMMENT ON VIEW ha_resources IS 'The last report of each data node about its host and its server; null: not known';
-COMMENT ON COLUMN ha_resources.age IS 'Time since the measurement; members measure every 2 s';
-COMMENT ON COLUMN ha_resources.starved IS 'Any of cpu, memory, io and disk_space, separated by commas; null: none';
+COMMENT ON VIEW ha_resources IS 'One row per data node, with the resources of its host or cgroup, measured every 2 s.';
+COMMENT ON COLUMN ha_resources.name IS 'The member, and the age of its report';
+COMMENT ON COLUMN ha_resources.age IS 'The member, and the age of its report';
+COMMENT ON COLUMN ha_resources.starved IS 'What the host lacks, of "cpu", "memory", "io" and disk_space';
+COMMENT ON COLUMN ha_resources.cpu_cores IS 'The usable CPUs, and the share of them in use';
+COMMENT ON COLUMN ha_resources.cpu_used_ratio IS 'The usable CPUs, and the share of them in use';
+COMMENT ON COLUMN ha_resources.cpu_pressure_ratio IS 'The share of time in which a process waited for that resource';
+COMMENT ON COLUMN ha_resources.memory_pressure_ratio IS 'The share of time in which a process waited for that resource';
+COMMENT ON COLUMN ha_resources.io_pressure_ratio IS 'The share of time in which a process waited for that resource';
+COMMENT ON COLUMN ha_resources.memory_bytes IS 'All memory, and what is free or reclaimable';
+COMMENT ON COLUMN ha_resources.memory_available_bytes IS 'All memory, and what is free or reclaimable';
+COMMENT ON COLUMN ha_resources.data_disk_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.data_disk_free_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.wal_disk_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.wal_disk_free_bytes IS
+    'The size and free space of the file systems of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.disk_read_bytes_per_second IS 'All I/O on the devices of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.disk_write_bytes_per_second IS 'All I/O on the devices of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.disk_busy_ratio IS 'All I/O on the devices of the data directory and pg_wal';
+COMMENT ON COLUMN ha_resources.sessions IS 'Client sessions and their limit';
+COMMENT ON COLUMN ha_resources.max_connections IS 'Client sessions and their limit';
+COMMENT ON COLUMN ha_resources.wal_bytes_per_second IS
+    'The primary''s rate of WAL, and its mean latency of synchronous commits';
+COMMENT ON COLUMN ha_resources.commit_seconds IS
+    'The primary''s rate of WAL, and its mean latency of synchronous commits';
+COMMENT ON COLUMN ha_resources.archive_mode IS 'Whether archive_mode is on, and how long archiving has been failing';
+COMMENT ON COLUMN ha_resources.archive_failure_seconds IS
+    'Whether archive_mode is on, and how long archiving has been failing';
+COMMENT ON COLUMN ha_resources.last_backup_time IS 'The end of the newest base backup, on a primary that archives';
+COMMENT ON COLUMN ha_resources.pending_restart IS 'A changed setting needs a restart';
+COMMENT ON COLUMN ha_resources.server_version IS 'The versions as numbers; 10600 is pg_ha 1.6';
+COMMENT ON COLUMN ha_resources.pg_ha_version IS 'The versions as numbers; 10600 is pg_ha 1.6';
+COMMENT ON COLUMN ha_resources.config_version IS
+    'The loaded version of the cluster-wide configuration, and whether the member deviates from it';
+COMMENT ON COLUMN ha_resources.config_drift IS
+    'The loaded version of the cluster-wide configuration, and whether the member deviates from it';
+COMMENT ON COLUMN ha_resources.second_copied_segments IS
+    'The WAL segment up to which the second repository has a copy, and the consecutive failed copies';
+COMMENT ON COLUMN ha_resources.second_copy_failures IS
+    'The WAL segment up to which the second repository has a copy, and the consecutive failed copies';
+COMMENT ON COLUMN ha_resources.running_backup_seconds IS 'How long the current scheduled backup has run';
+COMMENT ON COLUMN ha_resources.apply_delay_seconds IS
+    'A standby''s recovery_min_apply_delay, and whether it cannot stream before that has passed';
+COMMENT ON COLUMN ha_resources.awaits_apply_delay IS
+    'A standby''s recovery_min_apply_delay, and whether it cannot stream before that has passed';
+COMMENT ON COLUMN ha_resources.cache_warm_ratio IS
+    'The cached share of the primary''s working set, and how much the standby will still read';
+COMMENT ON COLUMN ha_resources.cache_pending_bytes IS
+    'The cached share of the primary''s working set, and how much the standby will still read';
 
 REVOKE ALL ON FUNCTION ha_health_status(), ha_fitness_status(), ha_resource_status() FROM PUBLIC;
 REVOKE ALL ON ha_health, ha_fitness, ha_resources FROM PUBLIC;
@@ -187,22 +285,44 @@ CREATE FUNCTION ha_event_log(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
 COMMENT ON FUNCTION ha_event_log() IS 'Internal: read the view ha_events instead';
 CREATE VIEW ha_events AS SELECT * FROM ha_event_log();
-COMMENT ON VIEW ha_events IS
-    'The last 1000 events of this server, oldest first, each with its reason; a restart keeps them';
-COMMENT ON COLUMN ha_events.code IS 'What has happened, for programs';
-COMMENT ON COLUMN ha_events.length IS 'With new_primary: how long there was none';
-COMMENT ON COLUMN ha_events.at_risk IS 'With new_primary, on that server: which commits may have been lost';
+COMMENT ON VIEW ha_events IS 'This server''s last 1,000 events, oldest first. They survive a restart.';
+COMMENT ON COLUMN ha_events.number IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_events.at IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_events.from_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_events.to_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_events.term IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_events.timeline IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_events.lsn IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_events.reason IS 'A description, and the event code';
+COMMENT ON COLUMN ha_events.code IS 'A description, and the event code';
+COMMENT ON COLUMN ha_events.old_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_events.new_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_events.length IS 'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_events.at_risk IS 'On the elected server, which commits may be lost';
 COMMENT ON COLUMN ha_events.cause_code IS
-    'Why the primary was lost: switchover, clean_stop, resigned, crash or timeout';
+    'Why the primary was lost: "switchover", clean_stop, "resigned" (it announced its end in another way), "crash" or '
+    '"timeout"';
 
 CREATE VIEW ha_failovers AS
 SELECT at, term, old_primary, new_primary, reason AS cause, length, at_risk, cause_code
 FROM ha_event_log()
 WHERE code OPERATOR(pg_catalog.=) 'new_primary' AND old_primary IS NOT NULL;
-COMMENT ON VIEW ha_failovers IS
-    'Each change of the primary that this server remembers, oldest first: why, and how long there was none';
-COMMENT ON COLUMN ha_failovers.at_risk IS 'Which commits may have been lost; null: ask the new primary of then';
-COMMENT ON COLUMN ha_failovers.cause_code IS 'For programs: switchover, clean_stop, resigned, crash or timeout';
+COMMENT ON VIEW ha_failovers IS 'The rows of ha_events in which the primary changed.';
+COMMENT ON COLUMN ha_failovers.cause IS 'The cause, as a sentence';
+COMMENT ON COLUMN ha_failovers.at IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_failovers.term IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_failovers.old_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_failovers.new_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_failovers.length IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_failovers.at_risk IS 'On the elected server, which commits may be lost';
+COMMENT ON COLUMN ha_failovers.cause_code IS
+    'Why the primary was lost: "switchover", clean_stop, "resigned" (it announced its end in another way), "crash" or '
+    '"timeout"';
 
 CREATE FUNCTION ha_cluster_event_log(
     OUT member text, OUT number bigint, OUT at timestamptz, OUT from_role text, OUT to_role text, OUT term bigint,
@@ -211,7 +331,28 @@ CREATE FUNCTION ha_cluster_event_log(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 300;
 COMMENT ON FUNCTION ha_cluster_event_log() IS 'Internal: read the view ha_cluster_events instead';
 CREATE VIEW ha_cluster_events AS SELECT * FROM ha_cluster_event_log() ORDER BY at, member, number;
-COMMENT ON VIEW ha_cluster_events IS 'The events of all data nodes that answer, oldest first';
+COMMENT ON VIEW ha_cluster_events IS
+    'The events of all data nodes that answer, oldest first. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_cluster_events.member IS 'The member that has recorded the event';
+COMMENT ON COLUMN ha_cluster_events.number IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_cluster_events.at IS 'A sequence number, and the time';
+COMMENT ON COLUMN ha_cluster_events.from_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_cluster_events.to_role IS 'The server''s role before and after the event';
+COMMENT ON COLUMN ha_cluster_events.term IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_cluster_events.timeline IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_cluster_events.lsn IS 'The server''s term, timeline and end of WAL';
+COMMENT ON COLUMN ha_cluster_events.reason IS 'A description, and the event code';
+COMMENT ON COLUMN ha_cluster_events.code IS 'A description, and the event code';
+COMMENT ON COLUMN ha_cluster_events.old_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_cluster_events.new_primary IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_cluster_events.length IS
+    'In a new_primary event, both primaries, and how long the server saw no primary';
+COMMENT ON COLUMN ha_cluster_events.at_risk IS 'On the elected server, which commits may be lost';
+COMMENT ON COLUMN ha_cluster_events.cause_code IS
+    'Why the primary was lost: "switchover", clean_stop, "resigned" (it announced its end in another way), "crash" or '
+    '"timeout"';
 
 REVOKE ALL ON FUNCTION ha_event_log(), ha_cluster_event_log() FROM PUBLIC;
 REVOKE ALL ON ha_events, ha_failovers, ha_cluster_events FROM PUBLIC;
@@ -223,26 +364,35 @@ GRANT SELECT ON ha_events, ha_failovers, ha_cluster_events TO pg_monitor;
 CREATE FUNCTION ha_bootstrap() RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_bootstrap() IS
-    'Makes this server the primary of a new cluster of one; servers cloned from it join';
+    'Creates a new cluster and its secret, with this server as the primary. It needs a superuser.';
 
 CREATE FUNCTION ha_invite(networks cidr[] DEFAULT '{}') RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
 COMMENT ON FUNCTION ha_invite(cidr[]) IS
-    'Returns the invitation for ha_join(), which contains the cluster secret; the first call creates the members'' '
-    'login';
+    'On any member, returns the invitation for ha_join(), which contains the cluster secret. On the only server, call '
+    'it in the database "postgres": it also creates the members'' login, and admits it from the networks (by default '
+    '"samenet"). It needs a superuser.';
 
 CREATE FUNCTION ha_join(invitation text, hosts text DEFAULT NULL) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
 COMMENT ON FUNCTION ha_join(text, text) IS
-    'Restarts this empty server as a clone of the primary and a member of its cluster';
+    'Restarts this empty server, at the commit, as a clone of the primary and a member of its cluster. The hosts '
+    'default to those of pg_ha.peers. A call that you roll back is a dry run. It needs a superuser.';
+
+CREATE FUNCTION ha_follow(source text) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_follow(text) IS
+    'Restarts this empty server as a follower of another site, and returns the invitation for ha_join(). The source '
+    'is a connection string with a password. It needs a superuser.';
+REVOKE ALL ON FUNCTION ha_follow(text) FROM PUBLIC;
 
 CREATE FUNCTION ha_set_voter(voter boolean) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER;
-COMMENT ON FUNCTION ha_set_voter(boolean) IS 'Sets pg_ha.voter on this server, as ALTER SYSTEM and a reload would';
+COMMENT ON FUNCTION ha_set_voter(boolean) IS 'Sets pg_ha.voter on this server, as ALTER SYSTEM and a reload would.';
 
 CREATE FUNCTION ha_remove_member(name text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_remove_member(text) IS 'On the primary: forgets a member that is gone for good';
+COMMENT ON FUNCTION ha_remove_member(text) IS 'On the primary, removes a member that is unreachable.';
 
 REVOKE ALL ON FUNCTION ha_bootstrap(), ha_invite(cidr[]), ha_join(text, text), ha_set_voter(boolean),
     ha_remove_member(text) FROM PUBLIC;
@@ -252,41 +402,43 @@ REVOKE ALL ON FUNCTION ha_bootstrap(), ha_invite(cidr[]), ha_join(text, text), h
 CREATE FUNCTION ha_switchover(target text DEFAULT NULL) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_switchover(text) IS
-    'On the primary: hands over to this standby, by default the best, and becomes a standby itself; nothing is lost';
+    'On the primary, makes the target, or else the best standby, the primary without data loss. Through a router, the '
+    'call returns before the promotion, so check ha_primary() afterwards.';
 
 CREATE FUNCTION ha_request_switchover(target text DEFAULT NULL) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_request_switchover(text) IS
-    'On any member: asks the primary to switch over, without a login there; needs the right to call ha_switchover()';
+    'On any member, asks the primary for a switchover, and returns when it has begun. On a standby, it waits neither '
+    'for copies of logical slots nor for the successor''s cache.';
 
 CREATE FUNCTION ha_switchover_check(target text DEFAULT NULL, OUT successor text, OUT obstacle text) RETURNS record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_switchover_check(text) IS
-    'On the primary: who would take over if ha_switchover() was called now, and what stands in the way; changes '
-    'nothing';
+    'On the primary, returns the standby that would take over, and any reason for a refusal except replication slots.';
 
 CREATE FUNCTION ha_failover(target text DEFAULT NULL, accept_data_loss boolean DEFAULT false) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_failover(text, boolean) IS
-    'Makes this standby the primary although no election can be won, because the others are gone for good; can lose '
-    'data';
+    'Forces the promotion of this standby when no election can be won. This can lose acknowledged commits. Without '
+    'accept_data_loss, the call fails and describes the possible loss.';
 
 CREATE FUNCTION ha_failover_check(OUT obstacle text, OUT missing_voters text, OUT data_loss text) RETURNS record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_failover_check() IS
-    'Why a forced failover to this server would be refused, or else what it could lose; changes nothing';
+    'Returns why this standby would refuse a forced failover, or else the possible data loss.';
 
 CREATE FUNCTION ha_pause() RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_pause() IS 'On the primary: no automatic failover until ha_resume()';
+COMMENT ON FUNCTION ha_pause() IS 'On the primary, begins maintenance mode, which disables automatic failover.';
 
 CREATE FUNCTION ha_resume() RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_resume() IS 'On the primary: ends what ha_pause() began';
+COMMENT ON FUNCTION ha_resume() IS 'On the primary, ends maintenance mode.';
 
 CREATE FUNCTION ha_forget_slot(slot_name text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_forget_slot(text) IS 'Acknowledges that a replication slot was lost with a former primary';
+COMMENT ON FUNCTION ha_forget_slot(text) IS
+    'On the primary, ends the report of a lost replication slot. The standbys then drop their copies of that slot.';
 
 -- session_replication_role is set because the site's event triggers may forbid DDL, or need their search_path.
 CREATE FUNCTION ha_drill_table(writer text) RETURNS void
@@ -304,32 +456,38 @@ GRANT EXECUTE ON FUNCTION ha_request_switchover(text), ha_forget_slot(text) TO P
 CREATE FUNCTION ha_fence(member text, reason text DEFAULT NULL) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_fence(text, text) IS
-    'On the primary: takes a standby out of play until ha_unfence(); it answers no client, no commit waits for it, '
-    'and it never leads';
+    'On the primary, takes a standby out of service until you call ha_unfence().';
 
 CREATE FUNCTION ha_unfence(member text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_unfence(text) IS 'On the primary: ends what ha_fence() began';
+COMMENT ON FUNCTION ha_unfence(text) IS 'On the primary, returns a fenced standby to service.';
 
 CREATE FUNCTION ha_restart(lower_limits boolean DEFAULT false) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp;
-COMMENT ON FUNCTION ha_restart(boolean) IS 'Restarts this server in place, so that new settings take effect';
+COMMENT ON FUNCTION ha_restart(boolean) IS
+    'Restarts this server in place, unless that would stop writes. If it is the primary, a standby takes over. With '
+    'lower_limits, the primary instead keeps its role, and lowers limits such as max_connections.';
 
 CREATE FUNCTION ha_restart_status(
     OUT pending text[], OUT limits integer[], OUT configured_limits integer[], OUT wal_limits integer[],
     OUT failure text)
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
-COMMENT ON FUNCTION ha_restart_status() IS 'The settings that a restart of this server would change';
+COMMENT ON FUNCTION ha_restart_status() IS
+    'Returns the settings that need a restart, and why the last restart in place failed. The limits are '
+    'max_connections, max_worker_processes, max_wal_senders, max_prepared_transactions and max_locks_per_transaction. '
+    'It needs only pg_monitor.';
 
 CREATE FUNCTION ha_rejoin(accept_data_loss boolean DEFAULT false) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_rejoin(boolean) IS
-    'rewind or re-clone this member although the primary lacks commits that it has';
+    'Allows the rewind or re-clone of this member although it has acknowledged commits that the primary lacks. This '
+    'discards those commits.';
 
 CREATE FUNCTION ha_reinit() RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_reinit() IS 'On a standby: restarts it in place, and replaces its data with a new copy';
+COMMENT ON FUNCTION ha_reinit() IS
+    'Restarts this standby in place, and replaces its data with a new copy. It needs a superuser.';
 
 REVOKE ALL ON FUNCTION ha_fence(text, text), ha_unfence(text), ha_restart(boolean), ha_restart_status(),
     ha_rejoin(boolean), ha_reinit() FROM PUBLIC;
@@ -340,11 +498,12 @@ GRANT EXECUTE ON FUNCTION ha_restart_status() TO pg_monitor;
 CREATE FUNCTION ha_report_damage(detail text) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_report_damage(text) IS
-    'Gives this member the defect data_damaged, so that only a forced failover promotes it';
+    'Gives this member the defect data_damaged, so that only a forced failover promotes it. It needs a superuser.';
 
 CREATE FUNCTION ha_clear_damage() RETURNS boolean
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_clear_damage() IS 'Clears the defect data_damaged of this member; false if it had none';
+COMMENT ON FUNCTION ha_clear_damage() IS
+    'Clears this member''s defect data_damaged, and returns false if it had none. It needs a superuser.';
 
 CREATE FUNCTION ha_data_files(
     OUT tablespace oid, OUT database oid, OUT filenode oid, OUT blocks bigint) RETURNS SETOF record
@@ -371,16 +530,16 @@ GRANT EXECUTE ON FUNCTION ha_data_files(), ha_page_digests(oid, oid, oid, bigint
 CREATE FUNCTION ha_set(name text, value text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_set(text, text) IS
-    'On the primary: changes a setting of the whole cluster, at once and for good; ha_settings shows them';
+    'On the primary, changes a protocol setting for all members. A rollback does not revert the change.';
 
 CREATE FUNCTION ha_setting_status(OUT name text, OUT value text, OUT own text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 6;
 COMMENT ON FUNCTION ha_setting_status() IS 'Internal: read the view ha_settings instead';
 CREATE VIEW ha_settings AS SELECT * FROM ha_setting_status();
-COMMENT ON VIEW ha_settings IS 'What all members have to agree on; ha_set() changes it';
-COMMENT ON COLUMN ha_settings.value IS
-    'In force on all members; null: never set for the cluster, so each goes by its own';
-COMMENT ON COLUMN ha_settings.own IS 'What the configuration files of this server say';
+COMMENT ON VIEW ha_settings IS 'One row per protocol setting. ha_set() changes them.';
+COMMENT ON COLUMN ha_settings.name IS 'The setting, and the cluster''s value; null if each server uses its own';
+COMMENT ON COLUMN ha_settings.value IS 'The setting, and the cluster''s value; null if each server uses its own';
+COMMENT ON COLUMN ha_settings.own IS 'The value in this server''s files';
 
 REVOKE ALL ON FUNCTION ha_set(text, text), ha_setting_status() FROM PUBLIC;
 REVOKE ALL ON ha_settings FROM PUBLIC;
@@ -400,32 +559,35 @@ COMMENT ON MATERIALIZED VIEW ha_config_store IS 'Internal: read the view ha_conf
 
 CREATE FUNCTION ha_config_set(VARIADIC names_and_values text[]) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_config_set(text[]) IS 'On the primary: sets settings of PostgreSQL on all members';
+COMMENT ON FUNCTION ha_config_set(text[]) IS
+    'Changes settings on all members, as in ha_config_set(''work_mem'', ''64MB'', ''jit'', ''off'').';
 
 CREATE FUNCTION ha_config_reset(VARIADIC names text[]) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_config_reset(text[]) IS 'On the primary: returns settings to each member''s own value';
+COMMENT ON FUNCTION ha_config_reset(text[]) IS 'Returns settings to each member''s own value.';
 
 CREATE FUNCTION ha_config_replace(
     settings text DEFAULT NULL, hba text DEFAULT NULL, ident text DEFAULT NULL, expected_id text DEFAULT NULL)
     RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_replace(text, text, text, text) IS
-    'On the primary: replaces the cluster''s settings, or its lines of pg_hba.conf or pg_ident.conf';
+    'Replaces each part that is not null. If you pass the id of ha_config_current as expected_id, a concurrent change '
+    'makes the call fail with SQLSTATE 40001.';
 
 CREATE FUNCTION ha_config_add_rule(rule text, part text DEFAULT 'hba', first boolean DEFAULT false) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_add_rule(text, text, boolean) IS
-    'On the primary: adds one line to pg_hba.conf, or to pg_ident.conf, on all members';
+    'Adds one line to pg_hba.conf on all members, or with the part "ident" to pg_ident.conf.';
 
 CREATE FUNCTION ha_config_drop_rule(rule text, part text DEFAULT 'hba') RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_drop_rule(text, text) IS
-    'On the primary: removes one of the cluster''s lines of pg_hba.conf, or of pg_ident.conf';
+    'Removes one of the cluster''s lines from pg_hba.conf or pg_ident.conf.';
 
 CREATE FUNCTION ha_config_undo(to_version bigint DEFAULT NULL) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_config_undo(bigint) IS 'On the primary: takes back the last change, or returns to a version';
+COMMENT ON FUNCTION ha_config_undo(bigint) IS
+    'Reverts the last change, or returns to a version. It never changes the setup of backups.';
 
 CREATE FUNCTION ha_config_record(name text, old_value text, new_value text) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
@@ -434,11 +596,12 @@ COMMENT ON FUNCTION ha_config_record(text, text, text) IS
 
 CREATE FUNCTION ha_config_apply() RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_config_apply() IS 'Rewrites this member''s copy of the cluster''s configuration';
+COMMENT ON FUNCTION ha_config_apply() IS 'On any member, writes the cluster-wide configuration to its files again.';
 
 CREATE FUNCTION ha_config_check() RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_config_check() IS 'Raises an error unless this member would start with its present files';
+COMMENT ON FUNCTION ha_config_check() IS
+    'On any member, raises an error unless it would start with its current files. It needs only pg_monitor.';
 
 CREATE FUNCTION ha_config_peer(request text, payload text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -450,7 +613,17 @@ CREATE FUNCTION ha_config_versions(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 20;
 COMMENT ON FUNCTION ha_config_versions() IS 'Internal: read the view ha_config_history instead';
 CREATE VIEW ha_config_history AS SELECT * FROM ha_config_versions();
-COMMENT ON VIEW ha_config_history IS 'The newest 1,000 versions of the cluster''s configuration';
+COMMENT ON VIEW ha_config_history IS
+    'The newest 1,000 versions of the cluster-wide configuration. Only superusers can read it.';
+COMMENT ON COLUMN ha_config_history.version IS
+    'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_history.id IS 'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_history.changed_at IS 'When the change was made, by whom, and what it was';
+COMMENT ON COLUMN ha_config_history.changed_by IS 'When the change was made, by whom, and what it was';
+COMMENT ON COLUMN ha_config_history.changes IS 'When the change was made, by whom, and what it was';
+COMMENT ON COLUMN ha_config_history.settings IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_history.hba IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_history.ident IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
 /* The library of release 1.6 ignores the argument, so the view also works during a downgrade. */
 CREATE FUNCTION ha_config_newest(
     versions integer, OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text,
@@ -462,7 +635,14 @@ CREATE VIEW ha_config_current AS
 SELECT version, id, settings, hba, ident
 FROM ha_config_newest(1)
 UNION ALL SELECT 0, '', '', '', '' ORDER BY 1 DESC LIMIT 1;
-COMMENT ON VIEW ha_config_current IS 'The newest version of the cluster''s configuration; 0: there is none';
+COMMENT ON VIEW ha_config_current IS
+    'The newest version of the cluster-wide configuration. Only superusers can read it.';
+COMMENT ON COLUMN ha_config_current.version IS
+    'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_current.id IS 'The version''s number, which can recur after a failover, and its unique ID';
+COMMENT ON COLUMN ha_config_current.settings IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_current.hba IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
+COMMENT ON COLUMN ha_config_current.ident IS 'The settings, and the lines of pg_hba.conf and pg_ident.conf';
 
 CREATE FUNCTION ha_config_status(
     OUT member text, OUT name text, OUT cluster_value text, OUT value text, OUT configured_value text, OUT source text,
@@ -470,10 +650,22 @@ CREATE FUNCTION ha_config_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 30;
 COMMENT ON FUNCTION ha_config_status() IS 'Internal: read the view ha_config instead';
 CREATE VIEW ha_config AS SELECT * FROM ha_config_status();
-COMMENT ON VIEW ha_config IS 'Each member''s value of the cluster''s settings, and of any that needs a restart';
-COMMENT ON COLUMN ha_config.value IS 'The value that the member runs with';
-COMMENT ON COLUMN ha_config.configured_value IS 'The value in the member''s files';
-COMMENT ON COLUMN ha_config.source IS 'Of configured_value: cluster, ALTER SYSTEM, command line, default or a file';
+COMMENT ON VIEW ha_config IS
+    'Each member''s value of the cluster-wide settings, and of any setting that needs a restart. Read it in the '
+    'database "postgres".';
+COMMENT ON COLUMN ha_config.member IS 'The data node and the setting';
+COMMENT ON COLUMN ha_config.name IS 'The data node and the setting';
+COMMENT ON COLUMN ha_config.cluster_value IS 'The value in the cluster-wide configuration';
+COMMENT ON COLUMN ha_config.value IS
+    'The running value, the value in the member''s files, and the source of the latter';
+COMMENT ON COLUMN ha_config.configured_value IS
+    'The running value, the value in the member''s files, and the source of the latter';
+COMMENT ON COLUMN ha_config.source IS
+    'The running value, the value in the member''s files, and the source of the latter';
+COMMENT ON COLUMN ha_config.pending_restart IS
+    'Whether the setting needs a restart, and whether another source overrides the cluster''s value';
+COMMENT ON COLUMN ha_config.overridden IS
+    'Whether the setting needs a restart, and whether another source overrides the cluster''s value';
 
 CREATE FUNCTION ha_config_member_status(
     OUT member text, OUT reachable boolean, OUT version bigint, OUT up_to_date boolean, OUT delayed boolean,
@@ -481,7 +673,15 @@ CREATE FUNCTION ha_config_member_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 3;
 COMMENT ON FUNCTION ha_config_member_status() IS 'Internal: read the view ha_config_members instead';
 CREATE VIEW ha_config_members AS SELECT * FROM ha_config_member_status();
-COMMENT ON VIEW ha_config_members IS 'The version of the cluster''s configuration that each data node has loaded';
+COMMENT ON VIEW ha_config_members IS
+    'The state of the cluster-wide configuration on each data node. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_config_members.member IS 'The data node, and whether it has answered';
+COMMENT ON COLUMN ha_config_members.reachable IS 'The data node, and whether it has answered';
+COMMENT ON COLUMN ha_config_members.version IS 'The version that it has loaded, and whether that is the newest';
+COMMENT ON COLUMN ha_config_members.up_to_date IS 'The version that it has loaded, and whether that is the newest';
+COMMENT ON COLUMN ha_config_members.delayed IS 'Its WAL replay is delayed or paused';
+COMMENT ON COLUMN ha_config_members.pending_restart IS 'A setting needs a restart';
+COMMENT ON COLUMN ha_config_members.problem IS 'How it differs, or why it has not answered';
 
 REVOKE ALL ON FUNCTION ha_config_set(text[]), ha_config_reset(text[]), ha_config_replace(text, text, text, text),
     ha_config_undo(bigint), ha_config_record(text, text, text), ha_config_apply(), ha_config_check(),
@@ -523,14 +723,26 @@ CREATE FUNCTION ha_backup_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 1;
 COMMENT ON FUNCTION ha_backup_status() IS 'Internal: read the view ha_backups instead';
 CREATE VIEW ha_backups AS SELECT * FROM ha_backup_status();
-COMMENT ON VIEW ha_backups IS 'The last backup, the last restore test, and the time span that can be restored';
-COMMENT ON COLUMN ha_backups.configured IS 'False until pg_hactl backup setup has run; other tools are not shown';
-COMMENT ON COLUMN ha_backups.last_verify_at IS 'The end of the last restore test that succeeded';
-COMMENT ON COLUMN ha_backups.restore_time IS 'How long that test took to restore the backup and replay the WAL';
-COMMENT ON COLUMN ha_backups.restorable_to IS 'All commits before this time are archived; later ones may be, too';
-COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now: backup, verify, check or null';
+COMMENT ON VIEW ha_backups IS 'The state of the first backup repository, in one row.';
+COMMENT ON COLUMN ha_backups.configured IS 'Backups have been set up';
+COMMENT ON COLUMN ha_backups.last_backup_at IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_backups.last_backup_age IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_backups.last_backup_label IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_backups.last_full_backup_at IS 'The end of the last full backup';
+COMMENT ON COLUMN ha_backups.last_verify_at IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_backups.last_verify_age IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_backups.restore_time IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_backups.restorable_from IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_backups.restorable_to IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now';
+COMMENT ON COLUMN ha_backups.last_failure_at IS 'The newest failure, even if a later run has succeeded';
 COMMENT ON COLUMN ha_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
-COMMENT ON COLUMN ha_backups.problem IS 'What needs attention now, as in ha_health; null: nothing';
+COMMENT ON COLUMN ha_backups.problem IS 'What needs attention now';
 
 CREATE FUNCTION ha_backup_runs(
     OUT finished_at timestamptz, OUT kind text, OUT outcome text, OUT member text, OUT label text,
@@ -538,7 +750,16 @@ CREATE FUNCTION ha_backup_runs(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 200;
 COMMENT ON FUNCTION ha_backup_runs() IS 'Internal: read the view ha_backup_history instead';
 CREATE VIEW ha_backup_history AS SELECT * FROM ha_backup_runs();
-COMMENT ON VIEW ha_backup_history IS 'The results of about the last 200 backups and restore tests, oldest first';
+COMMENT ON VIEW ha_backup_history IS
+    'About the last 200 backups and restore tests. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_backup_history.finished_at IS 'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_backup_history.duration IS 'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_backup_history.restore_time IS 'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_backup_history.kind IS 'One of "full", "diff", "incr", "verify" and "check"';
+COMMENT ON COLUMN ha_backup_history.outcome IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_backup_history.detail IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_backup_history.member IS 'The member that made the run, and the backup';
+COMMENT ON COLUMN ha_backup_history.label IS 'The member that made the run, and the backup';
 
 CREATE FUNCTION ha_second_backup_status(
     OUT configured boolean, OUT last_backup_at timestamptz, OUT last_backup_age interval, OUT last_backup_label text,
@@ -548,7 +769,26 @@ CREATE FUNCTION ha_second_backup_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 1;
 COMMENT ON FUNCTION ha_second_backup_status() IS 'Internal: read the view ha_second_backups instead';
 CREATE VIEW ha_second_backups AS SELECT * FROM ha_second_backup_status();
-COMMENT ON VIEW ha_second_backups IS 'As ha_backups, for the second repository';
+COMMENT ON VIEW ha_second_backups IS 'The state of the second backup repository.';
+COMMENT ON COLUMN ha_second_backups.configured IS 'Backups have been set up';
+COMMENT ON COLUMN ha_second_backups.last_backup_at IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_second_backups.last_backup_age IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_second_backups.last_backup_label IS 'The end, age and label of the last successful backup';
+COMMENT ON COLUMN ha_second_backups.last_full_backup_at IS 'The end of the last full backup';
+COMMENT ON COLUMN ha_second_backups.last_verify_at IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_second_backups.last_verify_age IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_second_backups.restore_time IS
+    'The end and age of the last successful restore test, and how long its restore took';
+COMMENT ON COLUMN ha_second_backups.restorable_from IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_second_backups.restorable_to IS
+    'The span of time that can be restored. Its end advances only when a WAL segment is archived';
+COMMENT ON COLUMN ha_second_backups.running IS 'What the schedule runs on this member now';
+COMMENT ON COLUMN ha_second_backups.last_failure_at IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_second_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_second_backups.problem IS 'What needs attention now';
 
 CREATE FUNCTION ha_second_backup_runs(
     OUT finished_at timestamptz, OUT kind text, OUT outcome text, OUT member text, OUT label text,
@@ -556,7 +796,18 @@ CREATE FUNCTION ha_second_backup_runs(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 200;
 COMMENT ON FUNCTION ha_second_backup_runs() IS 'Internal: read the view ha_second_backup_history instead';
 CREATE VIEW ha_second_backup_history AS SELECT * FROM ha_second_backup_runs();
-COMMENT ON VIEW ha_second_backup_history IS 'As ha_backup_history, for the second repository';
+COMMENT ON VIEW ha_second_backup_history IS 'The backups and restore tests of the second repository.';
+COMMENT ON COLUMN ha_second_backup_history.finished_at IS
+    'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_second_backup_history.duration IS
+    'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_second_backup_history.restore_time IS
+    'The run''s end and duration, and how long a test''s restore took';
+COMMENT ON COLUMN ha_second_backup_history.kind IS 'One of "full", "diff", "incr", "verify" and "check"';
+COMMENT ON COLUMN ha_second_backup_history.outcome IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_second_backup_history.detail IS 'One of "ok", "failed" and no_space, and the details';
+COMMENT ON COLUMN ha_second_backup_history.member IS 'The member that made the run, and the backup';
+COMMENT ON COLUMN ha_second_backup_history.label IS 'The member that made the run, and the backup';
 
 REVOKE ALL ON FUNCTION ha_backup_probe(text, text, boolean),
     ha_backup_record(text, text, text, text, text, float8, float8, float8, text), ha_backup_status(), ha_backup_runs(),
@@ -582,18 +833,24 @@ CREATE FUNCTION ha_job_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 100;
 COMMENT ON FUNCTION ha_job_status() IS 'Internal: read the view ha_jobs instead';
 CREATE VIEW ha_jobs AS SELECT * FROM ha_job_status();
-COMMENT ON VIEW ha_jobs IS 'The last 100 rolling restarts and backups that were requested in SQL, oldest first';
-COMMENT ON COLUMN ha_jobs.state IS 'running, done, failed or cancelled';
-COMMENT ON COLUMN ha_jobs.message IS 'The present step, the result, or the error with its hint';
-COMMENT ON COLUMN ha_jobs.member IS 'The primary that has run the job last; null: none has started it yet';
-COMMENT ON COLUMN ha_jobs.output IS 'The last 4 kB that pg_hactl has printed';
+COMMENT ON VIEW ha_jobs IS
+    'The last 100 rolling restarts and backups that were requested in SQL. Read it in the database "postgres".';
+COMMENT ON COLUMN ha_jobs.id IS 'The job''s number, and its subcommand of pg_hactl';
+COMMENT ON COLUMN ha_jobs.command IS 'The job''s number, and its subcommand of pg_hactl';
+COMMENT ON COLUMN ha_jobs.state IS 'One of "running", "done", "failed" and "cancelled"';
+COMMENT ON COLUMN ha_jobs.message IS 'The current step or the result, and the last 4 kB of output';
+COMMENT ON COLUMN ha_jobs.output IS 'The current step or the result, and the last 4 kB of output';
+COMMENT ON COLUMN ha_jobs.member IS 'The primary that has run the job last';
+COMMENT ON COLUMN ha_jobs.requested_by IS 'Who requested the job, when, and the time of its last output';
+COMMENT ON COLUMN ha_jobs.requested_at IS 'Who requested the job, when, and the time of its last output';
+COMMENT ON COLUMN ha_jobs.updated_at IS 'Who requested the job, when, and the time of its last output';
 
 CREATE FUNCTION ha_rolling_restart(
     dry_run boolean DEFAULT false, end_lock_holders boolean DEFAULT false, accept_slot_loss boolean DEFAULT false,
     accept_unlogged_loss boolean DEFAULT false) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_rolling_restart(boolean, boolean, boolean, boolean) IS
-    'On the primary: starts a job that restarts the members with pending settings, one at a time';
+    'Starts a job that runs "pg_hactl restart --rolling".';
 
 CREATE FUNCTION ha_backup_setup(
     repository text DEFAULT NULL, secrets text DEFAULT NULL, stanza text DEFAULT NULL, s3_endpoint text DEFAULT NULL,
@@ -606,19 +863,21 @@ CREATE FUNCTION ha_backup_setup(
 COMMENT ON FUNCTION ha_backup_setup(
     text, text, text, text, text, text[], integer, boolean, boolean, boolean, boolean, boolean, boolean, boolean,
     boolean, boolean, boolean) IS
-    'On the primary: sets up WAL archiving and backups on all members, and starts a job if they need a restart';
+    'Runs "pg_hactl backup setup", and starts a job if the members need a restart. Pass the lines of a secrets file '
+    'as one string constant, which pg_ha masks in the log. It needs a superuser, and cannot run in a transaction '
+    'block.';
 
 CREATE FUNCTION ha_backup_now(type text DEFAULT 'full', second boolean DEFAULT false) RETURNS bigint
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_backup_now(text, boolean) IS 'On the primary: starts a job that takes a backup';
+COMMENT ON FUNCTION ha_backup_now(text, boolean) IS 'Starts a job that takes a backup.';
 
 CREATE FUNCTION ha_cancel_job(id bigint) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
-COMMENT ON FUNCTION ha_cancel_job(bigint) IS 'On the primary: stops a running job of ha_jobs';
+COMMENT ON FUNCTION ha_cancel_job(bigint) IS 'Interrupts a running job.';
 
 CREATE FUNCTION ha_doctor(OUT "check" text, OUT member text, OUT problem text, OUT hint text) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 5;
-COMMENT ON FUNCTION ha_doctor() IS 'The problems that pg_hactl doctor finds on this host and in the cluster';
+COMMENT ON FUNCTION ha_doctor() IS 'On any member, returns the problems that "pg_hactl doctor" finds there.';
 
 REVOKE ALL ON FUNCTION ha_job_status(), ha_backup_setup(
     text, text, text, text, text, text[], integer, boolean, boolean, boolean, boolean, boolean, boolean, boolean,
@@ -637,7 +896,23 @@ CREATE FUNCTION ha_routed_session_status(
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
 COMMENT ON FUNCTION ha_routed_session_status() IS 'Internal: read the view ha_routed_sessions instead';
 CREATE VIEW ha_routed_sessions AS SELECT * FROM ha_routed_session_status();
-COMMENT ON VIEW ha_routed_sessions IS 'The sessions on this server that came through pg_ha_router, and which can move';
+COMMENT ON VIEW ha_routed_sessions IS 'One row for each backend on this server that a router uses.';
+COMMENT ON COLUMN ha_routed_sessions.pid IS 'The backend, or 0 and the pool for a pooled client without a backend';
+COMMENT ON COLUMN ha_routed_sessions.pool_database IS
+    'The backend, or 0 and the pool for a pooled client without a backend';
+COMMENT ON COLUMN ha_routed_sessions.pool_user IS
+    'The backend, or 0 and the pool for a pooled client without a backend';
+COMMENT ON COLUMN ha_routed_sessions.router_address IS 'The router''s address';
+COMMENT ON COLUMN ha_routed_sessions.read_only IS 'The backend serves the read port, or reads of the split port';
+COMMENT ON COLUMN ha_routed_sessions.can_move IS
+    'Whether the session can continue on another server after a failover, and after a switchover';
+COMMENT ON COLUMN ha_routed_sessions.survives_switchover IS
+    'Whether the session can continue on another server after a failover, and after a switchover';
+COMMENT ON COLUMN ha_routed_sessions.reason_code IS
+    'Why it cannot move: temporary_objects, advisory_locks, transaction_locks, held_cursors, "listen", loaded_code, '
+    '"settings", "password", "replication", chained_transaction, unlogged_tables, random_seed, "backup", '
+    'prepared_statements, "protocol", unreadable_message, "login", transaction_lost or client_lost_lock';
+COMMENT ON COLUMN ha_routed_sessions.reason IS 'Why it cannot move, as a sentence';
 
 CREATE FUNCTION ha_pool_status(
     OUT router_address text, OUT datid oid, OUT usesysid oid, OUT pool_size integer, OUT clients integer,
@@ -649,7 +924,22 @@ CREATE VIEW ha_pools AS
 SELECT router_address, datname, pg_catalog.pg_get_userbyid(usesysid) AS usename, pool_size, clients, waiting_clients,
        active_backends, idle_backends, kept_backends, longest_wait, waits, total_wait
 FROM ha_pool_status() JOIN pg_catalog.pg_database ON pg_database.oid OPERATOR(pg_catalog.=) datid;
-COMMENT ON VIEW ha_pools IS 'The pools of pg_ha_router on this server, and the clients that wait for a backend';
+COMMENT ON VIEW ha_pools IS 'One row per pool that has a backend on this server.';
+COMMENT ON COLUMN ha_pools.datname IS 'The pool''s database, role and limit on shared backends';
+COMMENT ON COLUMN ha_pools.usename IS 'The pool''s database, role and limit on shared backends';
+COMMENT ON COLUMN ha_pools.pool_size IS 'The pool''s database, role and limit on shared backends';
+COMMENT ON COLUMN ha_pools.clients IS 'Its clients, and those in its queue';
+COMMENT ON COLUMN ha_pools.waiting_clients IS 'Its clients, and those in its queue';
+COMMENT ON COLUMN ha_pools.active_backends IS
+    'Its backends that are in use, free, and kept by a client between transactions';
+COMMENT ON COLUMN ha_pools.idle_backends IS
+    'Its backends that are in use, free, and kept by a client between transactions';
+COMMENT ON COLUMN ha_pools.kept_backends IS
+    'Its backends that are in use, free, and kept by a client between transactions';
+COMMENT ON COLUMN ha_pools.longest_wait IS 'How long the first client in the queue has waited';
+COMMENT ON COLUMN ha_pools.waits IS 'The number and total duration of finished waits';
+COMMENT ON COLUMN ha_pools.total_wait IS 'The number and total duration of finished waits';
+COMMENT ON COLUMN ha_pools.router_address IS 'The router''s address';
 
 CREATE FUNCTION ha_pooled_backend_status(
     OUT pid integer, OUT router_address text, OUT client_id integer, OUT kept boolean, OUT reason_code text,
@@ -659,7 +949,20 @@ COMMENT ON FUNCTION ha_pooled_backend_status() IS 'Internal: read the view ha_po
 CREATE VIEW ha_pooled_backends AS
 SELECT pid, router_address, datname, usename, client_id, client_addr, application_name, state, kept, reason_code, reason
 FROM ha_pooled_backend_status() JOIN pg_catalog.pg_stat_activity USING (pid);
-COMMENT ON VIEW ha_pooled_backends IS 'The pooled backends on this server, and which client keeps one and why';
+COMMENT ON VIEW ha_pooled_backends IS 'One row per pooled backend on this server.';
+COMMENT ON COLUMN ha_pooled_backends.pid IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.datname IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.usename IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.client_addr IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.application_name IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.state IS 'As in pg_stat_activity';
+COMMENT ON COLUMN ha_pooled_backends.client_id IS 'Its current or last client, as in the console''s SHOW CLIENTS';
+COMMENT ON COLUMN ha_pooled_backends.kept IS 'That client keeps the backend between transactions';
+COMMENT ON COLUMN ha_pooled_backends.reason_code IS
+    'Why the client keeps it, as a code of ha_routed_sessions or backend_memory, and as a sentence';
+COMMENT ON COLUMN ha_pooled_backends.reason IS
+    'Why the client keeps it, as a code of ha_routed_sessions or backend_memory, and as a sentence';
+COMMENT ON COLUMN ha_pooled_backends.router_address IS 'The router''s address';
 
 REVOKE ALL ON FUNCTION ha_routed_session_status(), ha_pool_status(), ha_pooled_backend_status() FROM PUBLIC;
 REVOKE ALL ON ha_routed_sessions, ha_pools, ha_pooled_backends FROM PUBLIC;
@@ -704,7 +1007,8 @@ GRANT EXECUTE ON FUNCTION ha_request_challenge(), ha_run_request(text, text, tex
 CREATE FUNCTION ha_grant_operator() RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
     SET client_min_messages = warning;
-COMMENT ON FUNCTION ha_grant_operator() IS 'Creates the role ha_operator if it is missing, and grants its privileges';
+COMMENT ON FUNCTION ha_grant_operator() IS
+    'Creates the role ha_operator if it is missing, and grants its privileges. It needs a superuser.';
 
 REVOKE ALL ON FUNCTION ha_grant_operator() FROM PUBLIC;
 

@@ -63,6 +63,11 @@ install -D -m 644 build/pg_ha_witness.service %{buildroot}/usr/lib/systemd/syste
 install -D -m 755 build/pg_ha_router %{buildroot}%{_bindir}/pg_ha_router
 install -D -m 644 src/router/systemd/pg_ha_router.default %{buildroot}%{_sysconfdir}/default/pg_ha_router
 install -m 644 build/pg_ha_router.service build/pg_ha_router@.service %{buildroot}/usr/lib/systemd/system/
+# As in PGDG's packages, each major version has a directory for its man pages.
+install -d %{buildroot}%{pginstdir}/share/man/man1 %{buildroot}%{_mandir}/man8
+debian/manpage build/pg_hactl 1 "looks after clusters of pg_ha" >%{buildroot}%{pginstdir}/share/man/man1/pg_hactl.1
+debian/manpage build/pg_ha_witness 8 "voter without PostgreSQL for clusters of pg_ha" >%{buildroot}%{_mandir}/man8/pg_ha_witness.8
+debian/manpage build/pg_ha_router 8 "one address for the applications of a pg_ha cluster" >%{buildroot}%{_mandir}/man8/pg_ha_router.8
 
 # A running server starts the installed pg_hactl for its backups, and this one refuses a server before release 1.6.
 %pre
@@ -114,16 +119,19 @@ fi
 %{pginstdir}/bin/pg_ha_webhook
 %{pginstdir}/lib/pg_ha.so
 %{pginstdir}/share/extension/pg_ha*
+%{pginstdir}/share/man/man1/pg_hactl.1*
 
 %files -n pg_ha_router
 %license LICENSE
 %doc contrib/fail2ban
 %{_bindir}/pg_ha_router
+%{_mandir}/man8/pg_ha_router.8*
 %config(noreplace) %{_sysconfdir}/default/pg_ha_router
 /usr/lib/systemd/system/pg_ha_router*.service
 
 %files -n pg_ha_witness
 %license LICENSE
 %{_bindir}/pg_ha_witness
+%{_mandir}/man8/pg_ha_witness.8*
 %config(noreplace) %{_sysconfdir}/pg_ha_witness.conf
 /usr/lib/systemd/system/pg_ha_witness.service

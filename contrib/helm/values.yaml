@@ -68,8 +68,10 @@ podSpec: {}
 # databases:
 #   - {name: shop, owner: shop, extensions: [pg_trgm]}
 
-# The pods of those Jobs.
+# Those Jobs and their pods.
 apply:
+  # Options of their "pg_hactl restart --rolling", such as [--accept-unlogged-loss, --accept-slot-loss].
+  restartOptions: []
   podMetadata: {}
   podSpec: {}
 
@@ -99,6 +101,15 @@ router:
   # Changes of the two Services, such as {metadata: {annotations: {...}}, spec: {type: LoadBalancer}}.
   writeService: {}
   readService: {}
+
+# While all volumes are empty, the servers follow another site instead of creating a cluster. "pg_hactl promote" in one
+# of the pods makes them a cluster. The superuser's password in passwordSecret must be that of the source.
+follow:
+  # The source's servers and a replication role, such as "host=old1,old2,old3 user=replicator". Empty follows none.
+  # Other hosts or another password apply when a pod starts.
+  source: ""
+  # The existing Secret whose key "password" has that role's password.
+  secret: ""
 
 # The first server's pod passes these to "pg_hactl backup setup" at each start. If all volumes are empty and the
 # repository has data, the servers wait instead of creating an empty cluster.

@@ -10,6 +10,7 @@ groups:
         expr: >
           max by (scope) (patroni_primary) == 0
           unless on (scope) (min by (scope) (patroni_replica) == 1 and max by (scope) (patroni_postgres_streaming * pg_ha_quorum) == 1)
+          unless on (scope) pg_ha_source_streaming
         # Longer than the interval between two scrapes (Prometheus's default is 1m): after a switchover the old primary
         # may say no before the new one is asked again.
         for: 75s
@@ -17,6 +18,15 @@ groups:
         annotations:
           summary: "No server of {{ $labels.scope }} accepts writes"
           description: "No server holds the lease. pg_hactl status shows the reason."
+
+      - alert: PgHaSourceLost
+        # Only a following site has this metric. It has neither a primary nor failovers.
+        expr: max by (scope) (pg_ha_source_streaming) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.scope }} receives no WAL from its source"
+          description: "Its data is getting old. pg_hactl status shows the reason."
 
       - alert: PgHaSilent
         # A server that answers under another scope now is not silent.
@@ -47,7 +57,9 @@ groups:
           description: "ha_status() and pg_hactl status name the problem."
 
       - alert: PgHaNoFailover
-        expr: max by (scope) (pg_ha_failover_possible) == 0 unless on (scope) max by (scope) (patroni_is_paused) == 1
+        expr: >
+          max by (scope) (pg_ha_failover_possible) == 0 unless on (scope) max by (scope) (patroni_is_paused) == 1
+          unless on (scope) pg_ha_source_streaming
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -101,7 +113,7 @@ groups:
       - alert: PgHaLag
         # A delayed standby may be behind by its delay.
         expr: >
-          pg_ha_member_lag_seconds > 60 and on (scope, name) patroni_primary == 1
+          pg_ha_member_lag_seconds > 60 and on (scope, name) (patroni_primary == 1 or patroni_standby_leader == 1)
           unless pg_ha_member_lag_seconds <= pg_ha_member_apply_delay_seconds + 60
         for: 2m
         labels: {severity: warning}

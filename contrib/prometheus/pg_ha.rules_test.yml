@@ -315,3 +315,23 @@ tests:
           - {labels: '{alertname="PgHaRestoreSlow",scope="bad"}', value: 1}
           - {labels: '{alertname="PgHaRestorableSpanStale",scope="bad"}', value: 1}
           - {labels: '{alertname="PgHaSecondRepositoryProblem",scope="off"}', value: 1}
+
+  - name: a following site has no primary, and alerts on its stream
+    interval: 1m
+    input_series:
+      - {series: 'patroni_primary{scope="ok",name="a"}', values: '0x20'}
+      - {series: 'pg_ha_failover_possible{scope="ok",name="a"}', values: '0x20'}
+      - {series: 'pg_ha_source_streaming{scope="ok",name="a"}', values: '1x20'}
+      - {series: 'patroni_primary{scope="cut",name="a"}', values: '0x20'}
+      - {series: 'pg_ha_source_streaming{scope="cut",name="a"}', values: '1x10 0x10'}
+      - {series: 'pg_ha_source_streaming{scope="slow",name="a"}', values: '1x20'}
+      - {series: 'patroni_standby_leader{scope="slow",name="a"}', values: '1x20'}
+      - {series: 'pg_ha_member_lag_seconds{scope="slow",name="a",member="b"}', values: '90x20'}
+      - {series: 'patroni_primary{scope="headless",name="a"}', values: '0x20'}
+    promql_expr_test:
+      - expr: 'count by (alertname, scope) (ALERTS{alertstate="firing"})'
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{alertname="PgHaSourceLost",scope="cut"}', value: 1}
+          - {labels: '{alertname="PgHaLag",scope="slow"}', value: 1}
+          - {labels: '{alertname="PgHaNoPrimary",scope="headless"}', value: 1}

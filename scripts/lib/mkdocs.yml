@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The settings of scripts/manual. manual.py adds the navigation, and the files outside docs.
+# The settings of scripts/manual. manual.py adds the release, the navigation, and the files outside docs.
 site_name: pg_ha
 docs_dir: ../../docs
 use_directory_urls: false
@@ -11,12 +11,12 @@ theme:
   font: false # the default fonts come from another host
   icon:
     logo: material/database-sync
-  features: [content.code.copy, navigation.top, search.highlight]
-plugins:
-  # A reader finds pg_ha.lease_duration by its whole name, and by lease_duration.
-  - search:
-      separator: '[\s\-.,:;=/()]+'
+plugins: [] # theme/search.js replaces the plugin "search", which cannot find a phrase
+extra_css: [site.css]
+extra_javascript: [menu.js, search.js]
 markdown_extensions:
+  - pymdownx.highlight:
+      pygments_lang_class: true
   - pymdownx.superfences
   - sane_lists
   - toc:

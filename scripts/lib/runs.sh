@@ -206,6 +206,16 @@ finish() {
     exit $((status == 0 || status == 2 || status == 130 ? status : 1))
 }
 
+# For a run on the hosts of t/lib/hosts/PgHaPatroniSite.pm, which has the option --dir.
+prepare_patroni_hosts() {
+    [ "$(id -u)" = 0 ] || die 2 "only root can boot the hosts"
+    dir=${opt[dir]} opt[port]=26000
+    packages+=(systemd patroni python3-etcd etcd-server haproxy socat pgbouncer pgbackrest sudo curl iputils-arping)
+    prepare cli rejoin witness
+    run_logged patroni take_patroni_site || die 2 "could not get Patroni and vip-manager"
+    export PG_HA_PATRONIS=$tools
+}
+
 # drive PROGRAM [ARGUMENT]...: runs this Perl program of test/, with the forwarded options last.
 drive() { perl "$root/test/$1.pl" "${@:2}" "${arguments[@]}" || return 1; }
 

@@ -207,7 +207,7 @@ struct ApplySync {
 struct SetPeers {
     std::vector<Member> members;
 };
-// One row for ha_events and one line for the server log.  `code`: for programs, listed in docs/reference/sql.md.
+// One row for ha_events and one line for the server log.  `code`: for programs, listed in src/core/event_codes.txt.
 struct Note {
     Role from;
     Role to;

@@ -31,38 +31,71 @@ struct Rule {
 };
 
 // Most serious first. A cause comes before its symptoms.
+// scripts/reference copies each row, with its comment, to docs/reference/sql.md.
 constexpr std::array rules = {
+    // The postmaster accepts no connection and uses no CPU.
     Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible},
+    // A test write to the data directory, a tablespace or pg_wal failed.
     Rule{Defect::write_failed, "write_failed", false, Candidacy::last_resort},
+    // A write has not returned for 3 s. The server counts as serving until pg_ha.wal_stall_timeout.
     Rule{Defect::disk_hangs, "disk_hangs", true, Candidacy::impossible},
+    // A damaged page was found.
     Rule{Defect::data_damaged, "data_damaged", true, Candidacy::impossible},
+    // Logins fail on a damaged catalog, or the cluster's login rules cannot be applied.
     Rule{Defect::logins_fail, "logins_fail", false, Candidacy::last_resort},
+    // A limit such as max_connections is lower than on the primary.
     Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort},
+    // The server cannot read WAL that it has acknowledged.
     Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible},
+    // WAL replay has stopped without a known cause.
     Rule{Defect::replay_stalled, "replay_stalled", false, Candidacy::last_resort},
+    // Other members cannot connect to the advertised address.
     Rule{Defect::unreachable, "unreachable", false, Candidacy::last_resort},
+    // A file system has less free space than a promotion needs.
     Rule{Defect::disk_full, "disk_full", true, Candidacy::last_resort},
+    // The server cannot write its state file, so it cannot vote.
     Rule{Defect::state_file_failed, "state_file_failed", true, Candidacy::last_resort},
+    // An extension that a database uses is not installed.
     Rule{Defect::missing_extension, "missing_extension", false, Candidacy::last_resort},
+    // A locale that a database uses is not installed.
     Rule{Defect::missing_locale, "missing_locale", false, Candidacy::last_resort},
+    // The indexes were built with another version of a collation.
     Rule{Defect::collation_differs, "collation_differs", true, Candidacy::impossible},
+    // The server is still replaying its local WAL after a start.
     Rule{Defect::not_ready, "not_ready", true, Candidacy::impossible},
+    // The last promotion did not complete.
     Rule{Defect::promotion_failed, "promotion_failed", true, Candidacy::last_resort},
+    // The other members cannot log in to the server.
     Rule{Defect::refuses_members, "refuses_members", true, Candidacy::last_resort},
+    // The primary is near transaction ID or multixact wraparound.
     Rule{Defect::wraparound_near, "wraparound_near", true, Candidacy::fit},
+    // A certificate of the server or of a witness has expired.
     Rule{Defect::certificate_expired, "certificate_expired", true, Candidacy::fit},
+    // A function, dictionary, foreign table or role setting fails on this host.
     Rule{Defect::schema_fails, "schema_fails", true, Candidacy::fit},
+    // The standby has no copy of a replication slot.
     Rule{Defect::lacks_slots, "lacks_slots", true, Candidacy::fit},
+    // An operator has paused WAL replay.
     Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit},
+    // Replaying the received WAL would take more than 10 s.
     Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit},
+    // Another member refuses this server's replication login.
     Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit},
+    // With its current files, the server would not start as a member.
     Rule{Defect::would_not_start, "would_not_start", true, Candidacy::fit},
+    // The server refuses its routers, or its own router is down.
     Rule{Defect::routers_fail, "routers_fail", true, Candidacy::fit},
+    // The server cannot archive WAL.
     Rule{Defect::cannot_archive, "cannot_archive", true, Candidacy::fit},
+    // pg_hba.conf has changed without a reload.
     Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit},
+    // Login rules or client settings differ from the primary's.
     Rule{Defect::config_differs, "config_differs", true, Candidacy::fit},
+    // The server's synchronous_commit is below "on".
     Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit},
+    // A second server claims a member's name.
     Rule{Defect::copy_running, "copy_running", true, Candidacy::fit},
+    // The readiness checks or the schema check are late or incomplete.
     Rule{Defect::not_checked, "not_checked", true, Candidacy::fit},
 };
 

@@ -123,6 +123,8 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_warnings(own.troubles.warnings);
     out.set_is_read_only(own.troubles.is_read_only);
     out.set_accepts_read_only(own.troubles.accepts_read_only);
+    out.set_refuses_reads(own.troubles.refuses_reads);
+    out.set_follower(own.follower);
     if (own.logical_slots.digest)
         out.set_slot_digest(*own.logical_slots.digest);
     if (own.switchover) {
@@ -185,7 +187,8 @@ bool get(const wire::Outside &in, Outside &out) {
     out.logical_slots.catalog_xmin = in.catalog_xmin();
     out.logical_slots.copied_at = Lsn{in.slots_copied_at()};
     out.troubles = {in.trouble_of_writes().substr(0, trouble_bytes_max), in.warnings().substr(0, trouble_bytes_max),
-                    in.is_read_only(), in.accepts_read_only()};
+                    in.is_read_only(), in.accepts_read_only(), in.refuses_reads()};
+    out.follower = in.follower();
     if (in.has_slot_digest())
         out.logical_slots.digest = in.slot_digest();
     for (const std::string &name : in.remembered_slots())

@@ -105,15 +105,18 @@ struct Troubles {
     bool is_read_only = false;
     bool accepts_read_only = false;
 
+    // Standby only: it has been over pg_ha.max_read_age for some seconds.
+    bool refuses_reads = false;
+
     bool operator==(const Troubles &) const = default;
 };
 
 struct Outside {
     // All WAL before it is in the archive, by what this member's own archiver has done.  It writes, or was a primary
     // when it went down.  Timeline none: it says nothing.
-    Position archived;
-    std::optional<std::vector<OuterSlot>> slots; // of a member that writes; nothing: not known
-    std::uint16_t http_port = 0;                 // 0: it has none
+    Position archived{};
+    std::optional<std::vector<OuterSlot>> slots{}; // of a member that writes; nothing: not known
+    std::uint16_t http_port = 0;                   // 0: it has none
 
     ResourceReport resources{};
 
@@ -143,6 +146,9 @@ struct Outside {
     SharedSlots logical_slots{};
 
     Troubles troubles{};
+
+    // Only of a follower: its report (following.hpp).
+    std::string follower{};
 
     bool operator==(const Outside &) const = default;
 };

@@ -44,8 +44,12 @@ std::string password_line(const std::string &role, const std::string &password) 
 }
 
 std::optional<PasswordFile> read_password_file(const std::string &state_directory) {
+    return parse_password_file(os::read_text(password_path(state_directory)));
+}
+
+std::optional<PasswordFile> parse_password_file(const std::string &text) {
     PasswordFile file;
-    std::istringstream lines(os::read_text(password_path(state_directory)));
+    std::istringstream lines(text);
     for (std::string line; std::getline(lines, line);) {
         if (line.ends_with('\r'))
             line.pop_back();

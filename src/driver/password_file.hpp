@@ -23,6 +23,7 @@ std::string password_line(const std::string &role, const std::string &password);
 
 // Nothing if the file is missing, or has a line other than "*:*:*:ROLE:PASSWORD" for one role.
 std::optional<PasswordFile> read_password_file(const std::string &state_directory);
+std::optional<PasswordFile> parse_password_file(const std::string &text);
 
 // Reads, changes and durably replaces the file, under a lock. Throws std::runtime_error.
 void change_password_file(const std::string &state_directory, const std::function<void(PasswordFile &)> &change);

@@ -135,6 +135,7 @@ template <class Journal, class Field> void for_each_field(Journal &j, const Fiel
     field("fork", j.fork, true);
     field("numbers_shared", j.numbers_shared, true);
     field("by_operator", j.by_operator, j.by_operator && begun);
+    field("follows", j.follows, j.follows && begun);
     field("own_segments", j.own_segments, !j.own_segments.empty() && begun);
     field("old_server", j.old_server, j.joins());
     field("extension_files", j.extension_files, j.joins());

@@ -82,6 +82,7 @@ struct RejoinJournal {
     std::map<std::string, std::string> candidates; // how to reach each data node, by name: one of them is primary
     std::map<std::string, std::string> parameters; // that a standby must not have lower than its primary
     std::string restore_command;                   // how this server reads its archive; empty: not at all
+    bool follows = false;                          // of a follower: the primary may lack pg_ha, and a candidate may be a standby
     // -- written for ha_join()
     std::string old_server;                   // the directory that will keep the old server; empty: a member's rejoin
     std::string extension_files;              // the relations that are not user data (member/user_data.hpp)

@@ -16,10 +16,18 @@ inline constexpr std::size_t transfers_max = 16;
 // All uploads together then weigh about as much as one ordinary process, so they neither starve nor crowd out others.
 inline constexpr int upload_niceness = 10;
 
+// When a primary loses power during an upload, its process on the repository host keeps the lock until this timeout,
+// and the successor can archive nothing. pgBackRest's default is 30 minutes, and must be above db-timeout.
+inline std::vector<std::string> upload_timeouts(std::string_view config) {
+    if (!config.contains("\nrepo1-host=") || config.contains("\nprotocol-timeout="))
+        return {};
+    return {"--db-timeout=15", "--protocol-timeout=20"};
+}
+
 // For each transfer that may run at once, its further options. `config` is the text of the repository's file.
 inline std::vector<std::vector<std::string>> transfer_lanes(std::string_view config) {
     // Compression, and the first use of large buffers, take most of an upload's CPU time.
-    std::vector<std::string> options;
+    std::vector<std::string> options = upload_timeouts(config);
     if (config.contains("\ncompress-type=zst\n") && !config.contains("\ncompress-level="))
         options.emplace_back("--compress-level=1");
     if (!config.contains("\nbuffer-size="))

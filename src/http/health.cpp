@@ -52,6 +52,8 @@ bool is_up(const HttpView &view) {
 std::uint64_t behind(const HttpView &view, bool received) {
     const MemberRow *self = view.first(&MemberRow::self);
     const MemberRow *primary = view.first(&MemberRow::is_primary);
+    if (self != nullptr && view.is_following)
+        return static_cast<std::uint64_t>(std::max<std::int64_t>(received ? self->lag_bytes : self->replay_lag_bytes, 0));
     if (self == nullptr || primary == nullptr)
         return 0;
     const std::uint64_t here = received ? self->received() : self->replayed_lsn;
@@ -108,9 +110,9 @@ template <bool (*standby)(const Query &, const HttpView &)> bool or_primary(cons
     return !has_better_member && standby(query, view);
 }
 
-bool never(const Query &, const HttpView &) {
-    return false;
-} // there are no standby clusters
+bool is_standby_leader(const Query &, const HttpView &view) {
+    return view.known && view.streams_from_source;
+}
 
 bool is_running(const Query &query, const HttpView &view) {
     return is_up(view) && tags_match(query, view.tags);
@@ -137,7 +139,8 @@ bool is_ready(const Query &query, const HttpView &view) {
     if (view.leads)
         return true;
     const std::uint64_t lag_max = parse_size(parameter(query, "lag")).value_or(view.lag_max);
-    return is_readable(query, view) && view.known && replication_state(view) == "streaming" &&
+    const bool is_current = replication_state(view) == "streaming" || (view.is_following && !view.site_streams);
+    return is_readable(query, view) && view.known && is_current &&
            behind(view, parameter(query, "mode") == "write") <= lag_max;
 }
 
@@ -152,8 +155,8 @@ constexpr Question questions[] = {
     {"/master", is_primary},
     {"/read-write", is_primary},
     {"/leader", is_primary},
-    {"/standby-leader", never},
-    {"/standby_leader", never},
+    {"/standby-leader", is_standby_leader},
+    {"/standby_leader", is_standby_leader},
     {"/replica", takes_reads},
     {"/read-only", or_primary<takes_reads>},
     {"/sync", is_sync},

@@ -19,6 +19,9 @@ inline constexpr int ha_text_bytes = 256;
 // The values of ha_cluster.health.
 inline constexpr char health_healthy[] = "healthy", health_degraded[] = "degraded", health_no_primary[] = "no primary";
 
+// The role of each server of a following site.
+inline constexpr char follower_role[] = "follower";
+
 struct MemberRow {
     std::uint64_t id;
     std::uint64_t incarnation;

@@ -85,8 +85,8 @@ constexpr Metric metrics[] = {
      [](const HttpView &v) -> double { return v.leads; }},
     {"patroni_xlog_location", "gauge", "End of the WAL, 0 on a standby.",
      [](const HttpView &v) { return v.in_recovery ? 0 : static_cast<double>(self(v).received()); }},
-    {"patroni_standby_leader", "gauge", "Always 0: there are no standby clusters.",
-     [](const HttpView &) -> double { return 0; }},
+    {"patroni_standby_leader", "gauge", "1 if this follower streams from the source.",
+     [](const HttpView &v) -> double { return v.known && v.streams_from_source; }},
     {"patroni_replica", "gauge", "1 if this server is a standby.",
      [](const HttpView &v) -> double { return v.in_recovery; }},
     {"patroni_sync_standby", "gauge", "1 if this standby must confirm every commit.",
@@ -132,6 +132,8 @@ constexpr Metric metrics[] = {
     {"pg_ha_healthy", "gauge", "1 if the cluster is healthy.",
      [](const HttpView &v) -> double { return v.health == health_healthy; }},
     {"pg_ha_writable", "gauge", "1 if clients can write on the primary.", [](const HttpView &v) -> double { return v.writable; }},
+    {"pg_ha_source_streaming", "gauge", "1 if this following site receives WAL from the source's primary. Followers only.",
+     [](const HttpView &v) { return v.is_following ? v.known && v.site_streams : unknown; }},
     {"pg_ha_term", "gauge", "Term: the number of the newest election that this server knows of.",
      [](const HttpView &v) -> double { return v.term; }},
     {"pg_ha_lease_left_seconds", "gauge",
@@ -182,21 +184,21 @@ constexpr MemberMetric member_metrics[] = {
      [](const MemberRow &m) -> double { return m.self ? unknown : m.has_liveness("alive"); }},
     {"pg_ha_member_problem", "1 if ha_status() names a problem or a warning of the member.",
      [](const MemberRow &m) -> double { return m.problem[0] != '\0'; }},
-    {"pg_ha_member_streaming", "1 if the standby streams from the primary. Reachable members only.",
+    {"pg_ha_member_streaming", "1 if the standby streams from the primary.",
      [](const MemberRow &m) -> double { return m.is_witness() || m.is_primary || !m.has_liveness("alive") ? unknown : m.streaming; }},
     {"pg_ha_member_fenced", "1 if an operator has fenced the member with ha_fence().",
      [](const MemberRow &m) -> double { return m.fenced; }},
-    {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received. Reachable members only.",
+    {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received.",
      [](const MemberRow &m) { return m.is_witness() || m.lag_bytes < 0 ? unknown : static_cast<double>(m.lag_bytes); }},
-    {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the member has not replayed. Reachable members only.",
+    {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the member has not replayed.",
      [](const MemberRow &m) { return m.current_replay_lag() < 0 ? unknown : static_cast<double>(m.current_replay_lag()); }},
-    {"pg_ha_member_can_serve", "1 if clients can use the member. Reachable members only.",
+    {"pg_ha_member_can_serve", "1 if clients can use the member.",
      [](const MemberRow &m) -> double { return m.has_verdict ? m.can_serve : unknown; }},
-    {"pg_ha_member_can_be_promoted", "1 if no defect prevents a promotion of the standby. Reachable members only.",
+    {"pg_ha_member_can_be_promoted", "1 if no defect prevents a promotion of the standby.",
      [](const MemberRow &m) -> double { return m.has_verdict && m.in_recovery ? m.can_be_promoted : unknown; }},
-    {"pg_ha_member_promotion_seconds", "Expected time from an election of the standby until it accepts writes. Reachable members only.",
+    {"pg_ha_member_promotion_seconds", "Expected time from an election of the standby until it accepts writes.",
      [](const MemberRow &m) { return m.has_verdict ? seconds(m.promotion_ms) : unknown; }},
-    {"pg_ha_member_lag_seconds", "Time since the primary had the WAL that the member replays next. Reachable members only.",
+    {"pg_ha_member_lag_seconds", "Time since the primary had the WAL that the member replays next.",
      [](const MemberRow &m) { return m.is_witness() ? unknown : seconds(m.lag_ms); }},
     {"pg_ha_member_last_heard_seconds", "Time since the last message from the member.",
      [](const MemberRow &m) { return seconds(m.last_heard_ms); }},
@@ -222,7 +224,7 @@ struct SlotMetric {
 constexpr SlotMetric slot_metrics[] = {
     {"pg_ha_kept_wal_bytes", "WAL that is retained for a member, a replication slot or the archive.",
      [](const HttpKeptWal &k) { return static_cast<double>(k.bytes); }},
-    {"pg_ha_kept_wal_limit_bytes", "Limit beyond which that WAL is no longer retained.",
+    {"pg_ha_kept_wal_limit_bytes", "Limit beyond which a slot's WAL is no longer retained.",
      [](const HttpKeptWal &k) { return static_cast<double>(k.limit_bytes); }},
 };
 
@@ -247,7 +249,7 @@ std::string member_labels(const MemberRow &member) {
 }
 
 void add_defects(PrometheusText &text, const HttpView &view) {
-    text.begin("pg_ha_member_defect", "gauge", "1 for each defect of the member. Reachable members only.");
+    text.begin("pg_ha_member_defect", "gauge", "1 for each defect of the member, by reason.");
     for (const MemberRow &member : view.members)
         for (const std::string &reason : defects_of(member))
             text.add(1, member_labels(member) + label("reason", reason));
@@ -260,7 +262,7 @@ void add_resources(PrometheusText &text, const std::vector<MemberRow> &members) 
             if (is_current(member.resources))
                 text.add(member.resources.at(i), member_labels(member));
     }
-    text.begin("pg_ha_member_starved", "gauge", "1 if the member's host is starved of the resource.");
+    text.begin("pg_ha_member_starved", "gauge", "1 if the member's host is short of a resource, by resource.");
     for (const MemberRow &member : members)
         for (const Shortage &shortage : shortages(member.resources))
             if (is_current(member.resources) && shortage.starved)
@@ -268,13 +270,13 @@ void add_resources(PrometheusText &text, const std::vector<MemberRow> &members) 
 }
 
 void add_routed_sessions(PrometheusText &text, const HttpRoutedSessions &routed) {
-    text.begin("pg_ha_routed_sessions", "gauge", "Sessions on this server that came through pg_ha_router.");
+    text.begin("pg_ha_routed_sessions", "gauge", "Sessions on this server that came through a router, by port.");
     text.add(routed.write_port, label("port", "write"));
     text.add(routed.read_port, label("port", "read"));
     text.begin("pg_ha_statement_evictions_total", "counter", "Plans, and clients' prepared statements, that routed backends dropped at their limits.");
     text.add(routed.evicted_plans, label("kind", "plan"));
     text.add(routed.evicted_clients, label("kind", "client"));
-    text.begin("pg_ha_unmovable_sessions", "gauge", "Routed sessions that cannot move to another server.");
+    text.begin("pg_ha_unmovable_sessions", "gauge", "Routed sessions that cannot move to another server, by reason.");
     for (const auto &[reason, count] : routed.unmovable)
         text.add(count, label("reason", reason));
 }
@@ -293,7 +295,7 @@ void add_backup_times(PrometheusText &text, const std::string &prefix, const Htt
 void add_backups(PrometheusText &text, const HttpView &view) {
     text.begin("pg_ha_backup_configured", "gauge", "1 if pg_hactl backup setup has run.");
     text.add(view.backups.has_value());
-    text.begin("pg_ha_backup_problem", "gauge", "1 if this check of ha_health reports a problem.");
+    text.begin("pg_ha_backup_problem", "gauge", "1 if a check of ha_health reports a problem with backups, by check.");
     for (const std::optional<HttpBackups> *backups : {&view.backups, &view.second_backups})
         if (*backups)
             for (const HttpCheck &check : (*backups)->checks)
@@ -324,9 +326,10 @@ std::string metrics_text(const HttpView &view) {
     add_family(text, slot_metrics, view.kept_wal, [](const HttpKeptWal &k) {
         return label("slot", k.slot) + label("member", k.member) + label("state", k.state);
     });
-    add_slots(text, view, "pg_ha_slot_at_risk", "A replication slot that a failover may lose.", &HttpKeptWal::is_at_risk);
-    add_slots(text, view, "pg_ha_slot_lost", "A replication slot that was lost with a former primary.", &HttpKeptWal::is_lost);
-    text.begin("pg_ha_failovers_total", "counter", "Failovers that this server has seen since it was started.");
+    add_slots(text, view, "pg_ha_slot_at_risk", "1 for each replication slot that a failover may lose.", &HttpKeptWal::is_at_risk);
+    add_slots(text, view, "pg_ha_slot_lost", "1 for each replication slot that was lost with a former primary.", &HttpKeptWal::is_lost);
+    text.begin("pg_ha_failovers_total", "counter",
+               "Changes of primary since this server started, by cause: handover (a switchover), silent (a timeout) or ended (any other).");
     for (const auto &[cause, count] : view.failovers)
         text.add(static_cast<double>(count), label("cause", cause));
     text.begin("pg_ha_rejoin_ratio", "gauge", "Progress of the member's rewind or re-clone, from 0 to 1.");
@@ -336,7 +339,7 @@ std::string metrics_text(const HttpView &view) {
     add_routed_sessions(text, view.routed);
     add_backups(text, view);
     for (const HttpCheck &check : view.checks) {
-        text.begin("pg_ha_" + check.name, "gauge", "Value of the check with this name in ha_health.");
+        text.begin("pg_ha_" + check.name, "gauge", "Value of the check of the same name in ha_health.");
         text.add(check.value);
     }
     return text.take();

@@ -94,8 +94,9 @@ struct HttpView {
     std::string health = health_no_primary, successor; // these four as in ha_cluster
     std::vector<std::string> problems;
     bool writable = false;
-    bool weak_commits = false;     // the primary acknowledges commits that do not wait for the write quorum
-    std::int64_t failover_ms = -1; // expected write downtime if the primary's host failed now; -1: no failover is possible
+    bool is_following = false, site_streams = false, streams_from_source = false; // as in Snapshot
+    bool weak_commits = false;                                                    // the primary acknowledges commits that do not wait for the write quorum
+    std::int64_t failover_ms = -1;                                                // expected write downtime if the primary's host failed now; -1: no failover is possible
     std::uint32_t voters = 0, write_quorum = 0;
     int commit_zones = 0;         // 0: not known
     std::int64_t quorum_seen = 0; // seconds since 1970; 0: never

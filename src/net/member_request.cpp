@@ -161,7 +161,7 @@ std::string encode(const MemberReply &reply) {
 std::optional<MemberRequest> decode_request(std::string_view bytes) {
     wire::MemberRequest in;
     if (bytes.size() > handshake_bytes_max || !in.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
-        in.kind() == 0 || in.kind() > static_cast<std::uint32_t>(RequestKind::read_repository))
+        in.kind() == 0 || in.kind() > static_cast<std::uint32_t>(RequestKind::replace_data))
         return std::nullopt;
     return MemberRequest{static_cast<RequestKind>(in.kind()), in.member(), in.value()};
 }
@@ -188,6 +188,11 @@ std::string_view subject_of(RequestKind kind) {
         return "the removal of a member";
     case RequestKind::read_repository:
         return "the configuration of the backup repository";
+    case RequestKind::promote:
+    case RequestKind::force_promotion:
+        return "a promotion";
+    case RequestKind::replace_data:
+        return "a rewind or re-clone";
     case RequestKind::check_secret:
     case RequestKind::check_password:
         break;

@@ -23,8 +23,13 @@ enum class RequestKind : std::uint8_t {
     add_password = 6,   // the value is the password, as in the next two
     prefer_password = 7,
     keep_only_password = 8,
-    remove_member = 9,    // to the primary; the value is the node ID in decimal
+    remove_member = 9,    // to the primary; the value is the node ID in decimal, or for a follower a name
     read_repository = 10, // the value is an offset and an ID (repository_transfer.hpp)
+
+    // Only to a follower.
+    promote = 11, // the value is the position of its WAL that was proved to be the source's last
+    force_promotion = 12,
+    replace_data = 13, // by a rewind or a re-clone, if it cannot stream
 };
 
 // Each request can be repeated.

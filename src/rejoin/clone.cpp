@@ -208,7 +208,7 @@ void swap_clone(const RejoinJournal &journal, const std::string &state_directory
         os::move(hidden, old_directory(journal));
     }
     if (os::exists(copy.place)) {
-        if (!journal.joins() && !is_copy_of_elected_primary(os::read_text(copy.place + "/backup_label"), journal, state_directory))
+        if (!journal.joins() && !journal.follows && !is_copy_of_elected_primary(os::read_text(copy.place + "/backup_label"), journal, state_directory))
             give_up_identity(data, state_directory);
         os::move(copy.place, hidden);
     }

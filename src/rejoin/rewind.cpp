@@ -386,7 +386,8 @@ void Work::swap() {
         os::say(error.what());
     }
     if (journal_.joins())
-        journal_.text = "cloned from the primary for ha_join(); the old data directory is at " + journal_.old_server;
+        journal_.text = std::string(journal_.follows ? "copied the source's data" : "cloned from the primary for ha_join()") +
+                        "; the old data directory is at " + journal_.old_server;
     else if (journal_.aside.empty())
         journal_.text = "re-cloned from the primary: " + journal_.text;
     else

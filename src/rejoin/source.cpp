@@ -122,7 +122,7 @@ void check_source_intact(const RejoinJournal &journal, const std::string &name, 
     for (const Session::Kind kind : {Session::Kind::replication, Session::Kind::sql}) {
         try {
             Session source = connect_to(conninfo + " dbname=postgres connect_timeout=5", kind);
-            if (!is_marked_as_damaged(source))
+            if ((journal.follows && !source.try_ask(std::string("SHOW ") + damage_setting)) || !is_marked_as_damaged(source))
                 return;
             refusal = name + " has damaged data";
             break;
@@ -163,7 +163,7 @@ static std::optional<CloneSource> ask_candidate(const RejoinJournal &journal, co
     try {
         Session session = connect_to(conninfo + " connect_timeout=5 application_name=" + rejoin_application_name, Session::Kind::replication);
         const auto found = session.ask("IDENTIFY_SYSTEM");
-        if (found.rows() != 1 || !session.is_primary())
+        if (found.rows() != 1 || !(session.is_primary() || journal.follows))
             return std::nullopt;
         if (found.text(0, "systemid") != std::to_string(journal.system_identifier))
             throw std::runtime_error("another database system answers where " + name + " should be");

@@ -250,6 +250,8 @@ private:
     // It runs at each tick, because a session may still arrive from the predecessor.
     void end_sessions() {
         const auto now = std::chrono::steady_clock::now();
+        if (now >= stop_at_ && now < stop_at_ + std::chrono::seconds(2) && stop_work_under_locks())
+            return;
         const Error error = shutdown_error();
         bool has_work = false;
         clients_.for_each([&](Client &client) {
@@ -258,8 +260,35 @@ private:
         });
         if (!has_work)
             end_lock_holders(std::chrono::ceil<std::chrono::seconds>(std::max(stop_at_, now) - now));
-        if (now > stop_at_ + std::chrono::seconds(2)) // the predecessor hangs
+        if (now > stop_at_ + std::chrono::seconds(4)) // the predecessor hangs
             io_.stop();
+    }
+
+    // A backend runs on after its connection is closed, and could commit when its client's lock is free again.
+    // Returns true while such a request is being cancelled.
+    bool stop_work_under_locks() {
+        std::multiset<std::string> holders;
+        std::vector<Relay *> working;
+        clients_.for_each([&](Client &client) {
+            Relay *relay = client.relay();
+            if (relay == nullptr || relay->core().has_ended() || relay->core().options().read_only)
+                return;
+            if (relay->core().has_lock())
+                holders.insert(relay->core().identity().client_key());
+            if (relay->core().has_request())
+                working.push_back(relay);
+        });
+        const auto has_no_other_holder = [&holders](const Relay *relay) {
+            return holders.count(relay->core().identity().client_key()) == (relay->core().has_lock() ? 1 : 0);
+        };
+        if (!context_.predecessor) // its holders are unknown here
+            std::erase_if(working, has_no_other_holder);
+        if (const auto now = std::chrono::steady_clock::now(); now >= next_cancel_) {
+            next_cancel_ = now + std::chrono::milliseconds(500);
+            for (Relay *relay : working)
+                relay->cancel_for_server();
+        }
+        return !working.empty();
     }
 
     // They end last, because any other session may be working under their locks. After an update, the predecessor has
@@ -317,6 +346,7 @@ private:
     Clients clients_{context_};
     std::list<HttpClient> http_clients_;
     Listeners listeners_{io_, [this](std::shared_ptr<Stream> socket, Port port) { accept(std::move(socket), port); }};
+    std::chrono::steady_clock::time_point next_cancel_;
     Timer tick_timer_{io_};
     std::size_t unchecked_input_ = 0;
     os::FileWatch tls_watch_;

@@ -402,7 +402,8 @@ inline constexpr PinText pin_texts[] = {
     {"advisory_locks", "It holds session-level advisory locks."},
     {"held_cursors", "It has cursors declared WITH HOLD."},
     {"listen", "It listens for notifications."},
-    {"loaded_code", "It has used LOAD, a replication origin, or a language other than SQL and PL/pgSQL."},
+    {"loaded_code", "It has used LOAD, a replication origin, an extension's volatile C function, or a language other "
+                    "than SQL and PL/pgSQL."},
     {"settings", "It has settings that its user may not read or set, or that exceed 64 kB."},
     {"chained_transaction", "One request has changed its state, committed, and begun another transaction."},
     {"password", "It did not log in with SCRAM, and the router does not keep passwords."},

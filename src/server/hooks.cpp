@@ -68,6 +68,7 @@ extern "C" {
 #include "executor/executor.h"
 #include "libpq/auth.h"
 #include "miscadmin.h"
+#include "optimizer/planner.h"
 #include "parser/analyze.h"
 #include "storage/ipc.h"
 #include "tcop/utility.h"
@@ -86,6 +87,7 @@ struct {
     emit_log_hook_type emit_log;
     ClientAuthentication_hook_type authentication;
     post_parse_analyze_hook_type analysis;
+    planner_hook_type planning;
     ExecutorStart_hook_type executor_start;
     ExecutorRun_hook_type executor_run;
     ExecutorEnd_hook_type executor_end;
@@ -179,9 +181,18 @@ void on_authentication(Port *port, int status) {
         previous.analysis(state, query, jumble);
 }
 
+// The parameters differ between versions of PostgreSQL.
+template <class... Parameters> [[gnu::hot]] PlannedStmt *on_planning(Parameters... parameters) {
+    const uint64 earlier_queries = before_planning();
+    PlannedStmt *plan = (previous.planning != nullptr ? previous.planning : standard_planner)(parameters...);
+    after_planning(earlier_queries);
+    return plan;
+}
+
 [[gnu::hot]] void on_executor_start(QueryDesc *query, int flags) {
     decline_query_unless_read(query); // before the fence, which would refuse a write that the primary can run
     before_routed_query(query);
+    note_started_query(query);
     fence_query(query, flags);
     (previous.executor_start != nullptr ? previous.executor_start : standard_ExecutorStart)(query, flags);
     after_start_of_routed_query(query);
@@ -354,6 +365,8 @@ void install_hooks() {
     previous.emit_log = std::exchange(emit_log_hook, on_log_message);
     previous.authentication = std::exchange(ClientAuthentication_hook, on_authentication);
     previous.analysis = std::exchange(post_parse_analyze_hook, on_analysis);
+    previous.planning = planner_hook;
+    planner_hook = on_planning;
     previous.executor_start = std::exchange(ExecutorStart_hook, on_executor_start);
     previous.executor_run = ExecutorRun_hook;
     ExecutorRun_hook = on_executor_run;

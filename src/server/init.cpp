@@ -17,6 +17,7 @@
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
 #include "session/admission.hpp"
+#include "session/following_setting.hpp"
 #include "shared/compat.hpp"
 #include "stream/failover_slots.hpp"
 #include "stream/gate.hpp"
@@ -138,6 +139,7 @@ void _PG_init(void) {
     backup::define_settings();
     cache::define_settings();
     config::define_setting();
+    define_following_setting();
     define_max_read_age();
     define_removal_timeout();
     readiness::define_setting();

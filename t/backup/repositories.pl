@@ -49,7 +49,12 @@ SetEnv "PATH=$ENV{PATH}" PGBACKREST_LOCK_PATH=$dir/host_lock PGBACKREST_CONFIG=$
 END
     $cluster->start_program('sshd', $ENV{PG_HA_SSHD}, qw(-D -e -f), "$dir/sshd_config");
     PgHaCluster::write_file("$dir/known_hosts", "[127.0.0.1]:$ssh_port " . PgHaCluster::read_file("$dir/host_key.pub"));
-    write_program("$dir/ssh", qq{exec ssh -F /dev/null -i $dir/user_key -o UserKnownHostsFile=$dir/known_hosts "\$@"});
+    # After "touch cut_upload", one upload stops halfway, and its connection stays open, as after a power loss.
+    write_program("$dir/ssh", <<"END");
+set -- ssh -F /dev/null -i $dir/user_key -o UserKnownHostsFile=$dir/known_hosts "\$@"
+case "\$*" in *archive-push:remote*) rm $dir/cut_upload 2>/dev/null || exec "\$@";; *) exec "\$@";; esac
+{ dd bs=1 count=20000 status=none; kill -KILL \$PPID; sleep 600; } | "\$@" | { cat; cat >/dev/null; }
+END
     $cluster->until_true(60, 'sshd answers',
         sub { (PgHaCluster::run_command(20, "$dir/ssh", '-p', $ssh_port, '127.0.0.1', 'true'))[0] == 0 });
     return;
@@ -185,6 +190,13 @@ kill 'CONT', $archiver;
 $cluster->archive_all($primary);
 ok(-d "$dir/host_lock/7", 'a backlog goes to the repository host in parallel');
 unlike($cluster->log_text($primary, $log_size), qr/unable to acquire lock/, 'and no upload locks another out');
+
+PgHaCluster::write_file("$dir/cut_upload", '');
+$cluster->sql($primary, q{SELECT pg_logical_emit_message(false, 'test', string_agg(md5(n::text), '')), pg_switch_wal()}
+    . ' FROM generate_series(1, 9000) n');
+$cluster->wait_log($primary, qr/unable to acquire lock/, 'an upload that never ends keeps its lock', $log_size);
+$cluster->until_true(90, 'the host has released it', sub { !(() = glob "$dir/host_lock/*.lock") });
+$cluster->archive_all($primary);
 
 # The host's lock is taken when the backup archives its history file, as by the server's archiver.
 # The name of the lock file depends on pgBackRest's version.

@@ -85,7 +85,13 @@ subtest 'lines without effect' => sub {
     config(0, $everywhere, 'the hint helps', qw(set --first --hba), $reject);
     ok(!logs_in(), 'as the client confirms');
     config(0, $everywhere, 'a reset with effect', qw(reset --hba), $reject);
+    config(0, qr{\(\Q$admit\E\) may match before}, "a narrower line that still admits a rejected role is named",
+        qw(set --hba), 'host all app all reject');
+    config(0, $everywhere, 'another reset', qw(reset --hba), 'host all app all reject');
     PgHaCluster::append($cluster->etc('paris') . '/pg_hba.conf', "$admit\n");
+    PgHaCluster::write_file("$dir/no_rules", "# none\n");
+    config(1, qr{overridden on paris\n\z}, 'an edit that revokes nothing fails', qw(edit hba --file), "$dir/no_rules");
+    config(0, $everywhere, 'the line returns', qw(set --hba), $admit);
     config(1, qr{paris: line \d+ .* still matches.*overridden on paris\n\z}s, q{a member's own line remains},
         qw(reset --hba), $admit);
     PgHaCluster::append($cluster->etc('rome') . '/pg_ident.conf', "staff ann app\n");

@@ -86,6 +86,21 @@ subtest 'one login rule' => sub {
     admin("SELECT ha_config_drop_rule('" . $line =~ s/ /  /gr . "'), ha_config_drop_rule('map a b', 'ident')");
     is(admin($lines), "$other;", 'a drop keeps the others');
     is($logins->(), 'yes yes yes', 'and is in effect');
+
+    my ($shared, $file) = ('host postgres vendor 192.0.2.0/24 scram-sha-256', $cluster->etc('london') . '/pg_hba.conf');
+    admin("SELECT ha_config_add_rule('$shared')");
+    like(admin(q{SELECT ha_config_add_rule('host postgres vendor 192.0.2.7/32 reject')}),
+        qr/\AERROR: +55000: .*\Q$shared\E.* matches before.*HINT/s, 'a line that another one hides is refused');
+    like(admin(q{BEGIN; SELECT ha_config_add_rule('host all vendor all reject'); ROLLBACK}),
+        qr/WARNING: .*\Q$shared\E.* may match before/, 'a narrower line is named');
+    $cluster->wait_applied('london');
+    PgHaCluster::write_file("$file.own", "$shared\n");
+    PgHaCluster::append($file, PgHaCluster::major() < 16 ? "$shared\n" : "include pg_hba.conf.own\n");
+    like(admin("SELECT ha_config_drop_rule('$shared')"), qr/\AERROR: +55000: .*matches the same clients.*HINT/s,
+        "a drop is refused while the server's own line admits those clients");
+    PgHaCluster::write_file($file, PgHaCluster::read_file($file) =~ s/.*\n\z//r);
+    admin("SELECT ha_config_drop_rule('$shared')");
+    is(admin($lines), "$other;", '... and works without that line');
 };
 
 subtest 'the name of the cluster' => sub {

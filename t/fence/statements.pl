@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Every statement of the table in docs/reference/compatibility.md, on a primary without a majority.  What could be taken for a promise is
+# Every kind of statement, on a primary without a majority.  What could be taken for a promise is
 # refused with 25006 or not answered.  The rest leaves nothing that anybody relies on.
 use strict;
 use warnings;

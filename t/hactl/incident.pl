@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# On the README's cluster, and in root's home directory: a failover takes one command to explain, a report has no
+# On a cluster of three, and in root's home directory: a failover takes one command to explain, a report has no
 # secret, the setup of backups raises no false alarm, and the printed commands bring a dropped table back.
 use strict;
 use warnings;
@@ -26,7 +26,7 @@ sub type { my (@arguments) = @_; return $hosts->type(@arguments); }
 sub sql { my (@arguments) = @_; return $hosts->sql(@arguments); }
 sub healthy { my ($host) = @_; return $hosts->wait_for($host, 'pg_hactl status', qr/\Ahealthy/, 'it is healthy'); }
 
-my ($create, $join) = grep {/^pg_hactl/} $hosts->printed('README.md', 'Install on three hosts');
+my ($create, $join) = ($hosts->printed('docs/install.md', 'Three servers'))[ -2, -1 ];
 my ($kill, $setup) = $hosts->printed('README.md', 'Fail over, restore and upgrade');
 type('db1', "$create -c pg_ha.failover_priority=200");
 like(type($_, $join), qr/waiting for checkpoint.*100 %(?!.*waiting for checkpoint)/s, 'join waits first, then copies')

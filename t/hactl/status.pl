@@ -40,7 +40,7 @@ $ctl->comes_to_say(0, qr{^healthy: primary london, term \d+, 3 voters.*^NAME .*^
     'three are healthy', 'status', '-d', $all);
 $ctl->comes_to_say(0, qr{\A(?!.*follows london)}s, 'no note repeats the table', 'status', '-d', $all);
 my $settled = $ctl->comes_to_say(0, qr{(?:voter, sync.*){3}}s, 'all are in the sync set', 'status', '-d', $all);
-manual_shows($_, qr/^healthy/, $settled) for qw(README.md docs/administration.md);
+manual_shows('docs/administration.md', qr/^healthy/, $settled);
 my $json = decode_json($ctl->comes_to_say(0, qr{^\{.*\}$}s, '--json', 'status', '--json', '-d', $all));
 is($json->{health}, 'healthy', '... says so');
 is_deeply([ sort map { $_->{name} } @{ $json->{members} } ], [ sort @three ], '... and names the members');

@@ -63,6 +63,15 @@ for my $role (qw(app postgres)) {
     shows($role, "--'$head\n$delete --'", "--'$masked_head\n$delete --'", 'the same on the next line');
 }
 
+for my $name (qw(alpha_follow ha_followers my_ha_backup_setup)) {
+    my $text = "AND '$name(' <> 'password=mine s3-key=mine'";
+    shows($_, $text, $text, "$name is not a function of pg_ha") for qw(app postgres);
+}
+my (undef, $following) = run('postgres', q{SELECT public."ha_follow" ('user=''r'' password=''its own''')});
+like($following, qr/STATEMENT: .*user=''r'' password\*+$/m, 'control: ha_follow() is one');
+my (undef, $mistyped) = run('postgres', q{SELECT ha_backup_setup('/x', 'cipher-pass: mistyped')});
+like($mistyped, qr/STATEMENT: +SELECT ha_backup_setup\*+$/m, 'a failed setup of backups hides all its arguments');
+
 my $two = "cluster=$id,secret=$key,secret=$key,tls=on,role=r,password=$password";
 shows('app', "AND '$two' <> ''", "AND '${\($two =~ s/$key|$password/$stars/gr)}' <> ''", 'two secrets and TLS');
 my $wrapped = "$head$password" =~ s/(.{50})/$1\n/gr;

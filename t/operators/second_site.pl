@@ -40,6 +40,31 @@ $cluster->ledger->wait(50, 'at the first site');
 $ctl->says(1, qr{the cluster has no server named "bonn".*HINT}s, 'an unknown server is refused', site('switchover', ['bonn']));
 $ctl->says(1, qr{london is the primary, and at the other site.*HINT}s, 'no failover while the other site leads', site('failover', \@second, '--accept-data-loss'));
 $ctl->says(1, qr{with 2 voters.*could not replace its primary.*HINT}s, 'two servers alone are refused', site('switchover', [qw(bern oslo)]));
+$ctl->says(0, qr{would make bern a voter.*would switch over from london.*would make rome a read replica}s, 'a dry run shows the plan',
+    site('switchover', \@second, '--dry-run'));
+
+# -- what the second site lacks for the clients of the first
+my $hba = $cluster->data('london') . '/pg_hba.conf';
+my $rules = PgHaCluster::read_file($hba);
+sub set_rules {
+    my ($text, @names) = @_;
+    for my $name (@names) {
+        PgHaCluster::write_file($cluster->data($name) . '/pg_hba.conf', $text);
+        $cluster->sql($name, 'SELECT pg_reload_conf()');
+    }
+    return;
+}
+my $differing = q{SELECT string_agg(name, ' ' ORDER BY name) FROM ha_fitness WHERE 'config_differs' = ANY (reasons)};
+set_rules("host all shop 192.0.2.0/24 scram-sha-256\n$rules", @first);
+$cluster->poll('london', $differing, "@second", 'the second site reports a login rule that it lacks');
+$ctl->says(1, qr{bern differs from london in pg_hba.conf.*HINT}s, 'and takes no switchover', site('switchover', \@second, @$_)) for [], ['--dry-run'];
+$cluster->sql('wien', $_) for q{ALTER SYSTEM SET recovery_min_apply_delay = '1ms'}, 'SELECT pg_reload_conf()';
+$cluster->poll('london', $differing, 'bern oslo', 'a delayed standby is not compared');
+$cluster->sql('wien', $_) for 'ALTER SYSTEM RESET recovery_min_apply_delay', 'SELECT pg_reload_conf()';
+set_rules($rules, @first);
+$cluster->poll('london', $differing, '', 'equal rules end that');
+is(voters('london'), "@first", 'none of this has changed a vote');
+
 $cluster->power_off('wien');
 $ctl->says(3, qr{wien could not be queried.*Nothing has been changed}s, 'and one that cannot be asked', site('switchover', \@second));
 is(voters('london'), "@first", 'nothing has changed');
@@ -60,6 +85,8 @@ $cluster->ledger->stop;
 $cluster->poll($primary, 'SELECT bool_and(flush_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication', 't', 'the first site has everything');
 $cluster->power_off(@second, 'london');
 $ctl->comes_to_say(1, qr{Possible data loss.*HINT}s, 'a failover says its price', site('failover', \@first));
+$ctl->says(0, qr{would force a failover to (paris|rome); possible data loss: \S}, 'a dry run forces nothing',
+    site('failover', \@first, '--accept-data-loss', '--dry-run'));
 is($cluster->find_primary(qw(paris rome)), undef, 'and the first site does not lead by itself');
 $ctl->comes_to_say(0, qr{becomes a voter.*WARNING:  london could not be queried, and is left out.*WARNING:  bern could not be queried.*site switchover}s,
     'until that is accepted, without a server that is gone as well', printed_command('Site failover', \@first));

@@ -150,11 +150,19 @@ cmp_ok(cached('paris', 'hot'), '>', 0.8, 'and ends with a warm primary');
 ok(!$cluster->program('paris', qr/pg_ha cache/), 'which has stopped warming');
 
 use_table('paris', 'hot');
-start_cold($_, 'pg_ha.warm_rate' => "'24MB'") for qw(london rome);
+start_cold($_, 'pg_ha.warm_rate' => "'256kB'") for qw(london rome);
 $cluster->write_node_settings('paris', shared_buffers => "'20MB'");
 $cluster->sql('paris', 'SELECT pg_reload_conf()');
 $cluster->poll('paris', 'SELECT bool_or(pending_restart) FROM pg_settings', 't', 'the primary needs a restart');
-$hactl->says(0, qr/waits for the cache/, 'a rolling restart waits too', qw(restart --rolling -d), $hactl->conninfo);
+my $restart_log = $cluster->dir . '/restart.log';
+$hactl->start($restart_log, qw(restart --rolling -d), $hactl->conninfo);
+$cluster->until_true(60, 'a rolling restart waits too',
+    sub { PgHaCluster::read_file($restart_log) =~ /waits for the cache/ });
+for my $name (qw(london rome)) {
+    $cluster->write_node_settings($name, 'pg_ha.warm_rate' => "'24MB'");
+    $cluster->sql($name, 'SELECT pg_reload_conf()');
+}
+$cluster->until_true(120, 'the restart is done', sub { PgHaCluster::read_file($restart_log) =~ /^done: 1 restarted/m });
 cmp_ok(cached($cluster->wait_whole, 'hot'), '>', 0.8, 'and ends with a warm primary');
 $hactl->says(0, qr/paris is the primary/, 'paris takes over again', @switchover, 'paris');
 

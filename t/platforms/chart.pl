@@ -65,8 +65,16 @@ gives('image: "example/pg_ha:2", imagePullSecrets: [login], passwordSecret: logi
     'secretName: "certificates"', 'hosts: "db-0.db,db-1.db,db-2.db,db-3.db"', 'storage: 1.5Ti', '"cpu":2',
     '"limits":{"memory":"8Gi"}', '"--zone=$$(A) \"b\""', '"--", --repository, "s3://b", "--keep-full=4"]',
     'restore-to: "2026-12-27 14:05"');
+gives('follow: {source: "host=old1,old2 user=replicator", secret: old}',
+    'PG_HA_FOLLOW, value: "host=old1,old2 user=replicator"', 'secretKeyRef: {name: "old", key: password}');
+refuses('elects no primary', 'follow: {source: "host=old1 user=replicator", secret: old}, witness: {enabled: true}');
+gives('settings: {}, apply: {restartOptions: [--accept-unlogged-loss]}', '--accept-unlogged-loss');
+refuses('need each other', 'follow: {source: "host=old1 user=replicator"}');
+refuses('must not have a password', 'follow: {source: "host=old1 user=replicator password=x", secret: old}');
+refuses('is read-only', 'follow: {source: "host=old1 user=replicator", secret: old}, backups: {repository: "s3://b"}');
 unlike(JSON::PP->new->encode(objects($_->[0])), $_->[1], "$_->[0] leaves nothing behind")
     for [ 'image: other, witness: {enabled: true}', qr/pg_ha:/ ], [ 'oneServerPerNode: false', qr/requiredDuring/ ],
+    [ 'follow: {source: "host=old1 user=replicator", secret: old}, settings: {}', qr/pg_ha_apply/ ],
     [ 'router: {replicas: 0}', qr/db-router/ ], [ 'backups: {repository: "s3://b"}', qr/persistentVolumeClaim/ ],
     [ 'enabled: false, replicas: 0', qr/kind/ ];
 

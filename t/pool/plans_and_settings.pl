@@ -2,6 +2,7 @@
 #
 # A function that reads a setting and is wrongly marked IMMUTABLE puts that setting into a plan. No client of a pool
 # gets such a plan from a client with other settings, however briefly they differ. Equal settings still share plans.
+# A plan into which such a function has put a table's rows is never shared.
 use strict;
 use warnings;
 use FindBin;
@@ -36,6 +37,15 @@ CREATE FUNCTION as_acme() RETURNS text LANGUAGE sql SET app.tenant = acme AS 'SE
 CREATE FUNCTION as_zeta() RETURNS text LANGUAGE sql SET search_path = public SET app.tenant = zeta
     AS 'SELECT in_plpgsql()';
 CREATE FUNCTION with_path() RETURNS int LANGUAGE sql SET search_path = "$user", public AS 'SELECT 1';
+CREATE TABLE membership AS SELECT 'acme' AS tenant; GRANT SELECT ON membership TO PUBLIC;
+CREATE FUNCTION stored_tenant() RETURNS text IMMUTABLE RETURN (SELECT tenant FROM membership);
+CREATE FUNCTION from_table() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN stored_tenant(); END';
+CREATE LANGUAGE other HANDLER plpgsql_call_handler;
+CREATE FUNCTION interpreted() RETURNS text IMMUTABLE LANGUAGE other
+    AS $$BEGIN RETURN current_setting('app.tenant'); END$$;
+CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.owner := interpreted(); RETURN NEW; END';
+CREATE TABLE stamped (owner text); GRANT ALL ON stamped TO PUBLIC;
+CREATE TRIGGER stamp BEFORE INSERT ON stamped FOR EACH ROW EXECUTE FUNCTION stamp();
 CREATE DOMAIN own AS text CHECK (VALUE = tenant())
 END
 my $pool = PgHaPool->new($cluster, 1);
@@ -91,6 +101,15 @@ is(join(' ', map { $clients{$_}->value($_ eq 'none' ? 'SELECT in_plpgsql()' : "S
 my %named = map { $_ => new_client(application_name => $_ eq 'none' ? '' : $_) } keys %clients;
 is(join(' ', map { seen_by($named{$_}, run_prepared('s')) } @turns), "@turns",
     'nor does the application_name of a login');
+my @stamps = map {
+    seen_by($clients{$_}, extended("SELECT WHERE set_config('app.tenant', '$_', true) IS NULL"),
+        extended('INSERT INTO stamped DEFAULT VALUES RETURNING owner'))
+} @turns;
+is("@stamps", "@turns", 'nor a setting that a trigger reads through another procedural language');
+
+is($clients{acme}->value('SELECT from_table()'), 'acme', "such a function puts a table's row into a plan");
+$admin->must(q{UPDATE membership SET tenant = 'zeta'});
+is(new_client()->value('SELECT from_table()'), 'zeta', 'a new client does not get that outdated row');
 
 # -- the opposite
 # Returns how often the statement is planned in ten turns of two clients, after four such turns.

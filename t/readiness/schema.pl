@@ -79,7 +79,12 @@ differ('a library that crashes, and one that hangs',
     paris => [ $truncated, 'crashes when it loads "\$libdir/hstore"' ],
     rome => [ with_library('hstore', 'mkfifo "$0"'), 'hangs when it loads "\$libdir/hstore"' ]);
 $cluster->hurry(qw(paris rome));
-differ('the same on the primary', london => [ $truncated, 'crashes when it loads' ]);
+
+# This library takes 7 s to load, as on a busy host, and is then found to be no module of PostgreSQL.
+my $code = '__attribute__((constructor)) void f() { for (int i = 0; i < 70; i++) usleep(100000); }';
+my $slow = with_library('hstore', "echo '$code' | " . 'cc -include unistd.h -shared -fPIC -x c -o "$0" -');
+differ('a crash on the primary, and a slow library that does not count as hung',
+    london => [ $truncated, 'crashes when it loads' ], paris => [ $slow, 'cannot load a library' ]);
 
 # A user's text must not become a line of the list, or paris would load that library.
 $cluster->hide_library('paris', 'cube');

@@ -268,7 +268,7 @@ SKIP: {
     if (PgHaCluster::major() == 17 || PgHaCluster::major() == 18) {
         promote(rewound_with_bug('late'));
         is(sql('SELECT gid FROM pg_prepared_xacts'), 'early', 'control: with future_prepared_kept, "late" is lost');
-        my ($check) = PgHaCluster::from_tree('docs/releases/1.6.md') =~ /^(SELECT file, pg_xact.*?;)/ms;
+        my ($check) = PgHaCluster::from_tree('docs/reference/damage-checks.md') =~ /^(SELECT file, pg_xact.*?;)/ms;
         like(sql($check), qr/\A[0-9A-F]{16}[|]aborted\z/, 'and the damage check finds its state file');
     }
 }

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Everything in the public interface of the last release still exists, unless the table "Changed behavior" of
-# CHANGELOG.md names the change, its gain and its upgrade step.  CONTRIBUTING.md has the forms of such a row.
+# CHANGELOG.md names the old behavior, the new one, the gain and the upgrade step.  CONTRIBUTING.md has the forms of
+# such a row.
 #
 # test/releases/1.6/interface.txt has one fact per line.  To record such a list, run this file against the release's
 # programs with PG_HA_RECORD set to the output file.
@@ -182,7 +183,7 @@ sub collect {
     return;
 }
 
-# The rows of the newest release's table, each as [change, gain, upgrade step].
+# The rows of the newest release's table, each as [old behavior, new behavior, gain, upgrade step].
 sub changed_behavior {
     my ($text) = @_;
     my (undef, $newest) = split /^## /m, $text;
@@ -193,7 +194,7 @@ sub changed_behavior {
 
 sub is_complete {
     my ($row) = @_;
-    return 3 == grep { /\w/ } @$row;
+    return @$row == 4 && none { !/\w/ } @$row;
 }
 
 # Whether the fact is about this item, or about a part of it.
@@ -217,7 +218,7 @@ sub explains {
 # The facts of a release that this tree lacks, and that no row of the changelog explains.
 sub unexplained {
     my ($text, @facts) = @_;
-    my @changes = map { $_->[0] } grep { is_complete($_) } changed_behavior($text);
+    my @changes = map { $_->[1] } grep { is_complete($_) } changed_behavior($text);
     return grep {
         my $fact = $_;
         !$present{$fact} && none { explains($_, $fact) } @changes;
@@ -238,7 +239,7 @@ collect() while time < $deadline && unexplained($changelog, @released);
 
 cmp_ok(scalar @released, '>', 100, 'the interface of 1.6 is recorded');
 is(join("\n", unexplained($changelog, @released)), '', 'all of it is there, except documented changes');
-is_deeply([ grep { !is_complete($_) } changed_behavior($changelog) ], [], 'each change has a gain and an upgrade step');
+is_deeply([ grep { !is_complete($_) } changed_behavior($changelog) ], [], 'each change has all four cells');
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
 my @scripts = grep { /^script / } @released;
@@ -260,7 +261,8 @@ my @kept = ('setting pg_ha.a type enum', 'setting pg_ha.bc type enum', 'pg_ha_ro
 
 sub section {
     my ($version, @rows) = @_;
-    return "## $version\n\n### Changed behavior\n\n| change | gain | upgrade step |\n|---|---|---|\n"
+    return "## $version\n\n### Changed behavior\n\n"
+        . "| old behavior | new behavior | gain | upgrade step |\n|---|---|---|---|\n"
         . join '', map { "| $_ |\n" } @rows;
 }
 
@@ -272,24 +274,27 @@ sub explained_by {
 
 my $new_default = 'The default of `pg_ha.a` is now `error`.';
 for (
-    [ 'a new default', "$new_default | Safer. | Set it.", $defaults[0] ],
-    [ "an option's default", 'The default of `pg_ha_router --lag` is now `8`. | Safer. | Set it.', $defaults[1] ],
-    [ 'a removed setting', '`pg_ha.b` is removed. | Simpler. | Reset it.', @removed[ 0, 1 ] ],
-    [ 'a removed option', '`pg_hactl drill --to` is removed. | Simpler. | Omit it.', $removed[2] ],
-    [ 'no gain', "$new_default | | Set it." ],
-    [ 'no step', "$new_default | Safer. | -" ],
-    [ 'two cells', "$new_default | Safer." ],
-    [ 'another value', 'The default of `pg_ha.a` is now `on`. | Safer. | Set it.' ],
-    [ 'another property', 'The type of `pg_ha.a` is now `enum`. | Safer. | Set it.' ],
-    [ 'a default for a removed setting', 'The default of `pg_ha.b` is now `error`. | Safer. | Set it.' ],
-    [ 'a removal for a new default', '`pg_ha.a` is removed. | Simpler. | Reset it.' ],
-    [ 'a removal of the whole for a part', '`pg_hactl drill` is removed. | Simpler. | Omit it.' ],
-    [ 'a mere mention', '`pg_ha.a` and `pg_ha.b` end more sessions. | Safer. | Reconnect.' ],
+    [ 'a new default', "Off. | $new_default | Safer. | Set it.", $defaults[0] ],
+    [ "an option's default", '16. | The default of `pg_ha_router --lag` is now `8`. | Safer. | Set it.', $defaults[1] ],
+    [ 'a removed setting', 'It existed. | `pg_ha.b` is removed. | Simpler. | Reset it.', @removed[ 0, 1 ] ],
+    [ 'a removed option', 'It existed. | `pg_hactl drill --to` is removed. | Simpler. | Omit it.', $removed[2] ],
+    [ 'no old behavior', "| $new_default | Safer. | Set it." ],
+    [ 'no gain', "Off. | $new_default | | Set it." ],
+    [ 'no step', "Off. | $new_default | Safer. | -" ],
+    [ 'three cells', "Off. | $new_default | Safer." ],
+    [ 'five cells', "Off. | $new_default | Safer. | Set it. | Reload." ],
+    [ 'the form as its old behavior', "$new_default | Errors. | Safer. | Set it." ],
+    [ 'another value', 'Off. | The default of `pg_ha.a` is now `on`. | Safer. | Set it.' ],
+    [ 'another property', 'Off. | The type of `pg_ha.a` is now `enum`. | Safer. | Set it.' ],
+    [ 'a default for a removed setting', 'Off. | The default of `pg_ha.b` is now `error`. | Safer. | Set it.' ],
+    [ 'a removal for a new default', 'It existed. | `pg_ha.a` is removed. | Simpler. | Reset it.' ],
+    [ 'a removal of the whole for a part', 'It existed. | `pg_hactl drill` is removed. | Simpler. | Omit it.' ],
+    [ 'a mere mention', 'Sessions stayed. | `pg_ha.a` and `pg_ha.b` end more sessions. | Safer. | Reconnect.' ],
 ) {
     my ($what, $row, @facts) = @$_;
     is_deeply(explained_by(section('9.0', $row)), \@facts, "a row with $what explains " . @facts . ' facts');
 }
-my $row = "$new_default | Safer. | Set it.";
+my $row = "Off. | $new_default | Safer. | Set it.";
 is_deeply(explained_by(section('9.0') . section('8.0', $row)), [], 'a row of an earlier release explains nothing');
 is_deeply(explained_by(section('9.0') . "\n### New\n\n| $row |\n"), [], 'nor does a row of another table');
 done_testing();

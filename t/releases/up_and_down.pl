@@ -36,6 +36,12 @@ sub follow { my ($page, @rest) = @_; return $hosts->follow("docs/$page.md", @res
 sub run { my (@arguments) = @_; return $hosts->run(@arguments); }
 sub primary { return $hosts->wait_whole(120); }
 
+# It runs beside a routed transaction, by which alone it can know of the router.
+sub doctor {
+    my $session = 'psql -Xq -h localhost -p 6432 -U app app -c "BEGIN; SELECT FROM orders"';
+    return $hosts->on('db1', "$session -c '\\! pg_hactl doctor || true'");
+}
+
 sub runs_release {
     my ($release) = @_;
     my ($library, $staged) =
@@ -52,12 +58,22 @@ runs_release('old');
 
 follow('upgrades', 'Upgrading pg_ha', sub {
     run('db1');
+    like(doctor(), qr/apply to this site:\n  - Commits now wait.*\n  - Update the routers.*\nThe changelog/,
+        "doctor names this site's steps, and no others");
+    $hosts->sql(primary(), $_) for 'CREATE ROLE job', 'GRANT EXECUTE ON FUNCTION ha_pause() TO job',
+        q{SELECT pg_create_physical_replication_slot('own')};
+    like(doctor(), qr/drop abandoned slots.*Grant ha_operator/s, '... also those for a slot and a grant');
+    $hosts->on('db1', 'pg_hactl set min_sync_standbys=0');
+    like(doctor(), qr/apply to this site:\n  - min_sync_standbys is set to 0/, "... and the cluster's own minimum");
+    $hosts->sql(primary(), $_) for 'DROP OWNED BY job', q{SELECT pg_drop_replication_slot('own')};
     $hosts->run_all('docs/upgrades.md', 'Upgrades', 'db2');
+    $hosts->on('db1', 'pg_hactl set min_sync_standbys=-1');
     $hosts->start_router;
     run(primary());
     run('db2');
 });
 runs_release('new');
+unlike(doctor(), qr/apply to this site|\A(?!.*routers)/s, 'after the upgrade, doctor names no step');
 
 follow('upgrades', 'Downgrading pg_ha', sub {
     $hosts->until_true(90, 'the login rules are a defect',

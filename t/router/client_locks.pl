@@ -155,10 +155,41 @@ wait_for_standbys();
     $cluster->until_true(60, 'the new program has two sessions',
         sub { $router->log_text =~ /has taken over/ && $router->metric('pg_ha_router_clients{port="write"}') == 2 });
     start_work($worker, 'updated');
-    $cluster->kill_everything($primary);
+    $cluster->kill_everything(my $old = $primary);
     $primary = $cluster->wait_primary(others());
     ends_without_work($worker, 'updated', 'work in the new program ends with a lock in the old one');
     is($elsewhere->value('SELECT 7'), 7, 'a session from another address continues');
+    $cluster->start($old);
+}
+
+# -- a router's shutdown runs out of time
+for my $mode (qw(session transaction)) {
+    my $stopping = PgHaRouter->new($cluster, options => [ qw(--shutdown-timeout 1 --pool-mode), $mode ]);
+    my ($holder, $worker) = (session($stopping, 'sqitch', 'SELECT pg_advisory_lock(8)'), session($stopping, 'sqitch'));
+    $worker->must('SELECT pg_advisory_lock(7)') if $mode eq 'transaction';    # as for one job
+    start_work($worker, 'stopped');
+    kill 'TERM', $stopping->pid;
+    my $next = direct('SELECT pg_advisory_lock(8)');
+    safety(is($next->value(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}), 0,
+        "in $mode mode, the work has stopped before the lock is free"));
+    $next->must('SELECT pg_advisory_unlock(8)');
+}
+
+# -- a session-level lock in an open transaction, as with a driver's autocommit off
+{
+    wait_for_standbys();
+    my $leader = session($router, 'sqitch', 'BEGIN', 'SELECT pg_advisory_lock(6)');
+    my $idle = session($router, 'sqitch');
+    my $failed = session($router, 'other', 'BEGIN', 'SELECT pg_advisory_lock(4)');
+    my $writer = session($router, 'other', 'BEGIN', 'SELECT pg_advisory_lock(3)', q{INSERT INTO t VALUES ('half')});
+    $failed->query('SELECT 1 / 0');
+    is(direct()->query('SELECT ha_switchover()'), 'ERROR HA008; ready I', 'after a write, it refuses a switchover');
+    $writer->must('ROLLBACK', 'SELECT pg_advisory_unlock(3)');
+    switch_over();
+    is(direct()->value('SELECT pg_try_advisory_lock(6)'), 'f', 'otherwise the lock moves');
+    is($leader->query('COMMIT') . ' ' . $idle->value('SELECT 7'), 'COMMIT; ready I 7', '... and no session ends');
+    safety(is($failed->answer, $ended, 'a transaction that has failed is not carried'));
+    $leader->must('SELECT pg_advisory_unlock(6)');
 }
 
 # -- an operator ends the old program, and with it the holder

@@ -138,8 +138,11 @@ for my $fault (sort keys %faults) {
     becomes(sub { $read->(); ways_to_paris() }, '', "a standby with $fault takes no reads");
     is(join("\n", keys %answers), 'BEGIN; ready T; 1; SELECT 1; COMMIT; ready I', 'no routed reader gets an error');
     is(join(' ', uniq map { $_->member } @readers), 'rome', 'and all of them have left it');
+    $cluster->poll('london', 'SELECT health, problems FROM ha_cluster',
+        qr/\Adegraded.*paris (takes no reads|has received no WAL)/s, 'the status says so');
     $repair->();
     becomes(\&ways_to_paris, $all_ways, 'until it has caught up');
+    $cluster->poll('london', 'SELECT health FROM ha_cluster', 'healthy', 'which makes the cluster healthy');
 }
 
 # -- a restart

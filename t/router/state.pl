@@ -33,6 +33,9 @@ CREATE ROLE maiden; CREATE FUNCTION replicate() RETURNS text SECURITY DEFINER
 CREATE FUNCTION search_simply() RETURNS text SECURITY DEFINER
     RETURN set_config('default_text_search_config', 'simple', false);
 CREATE SEQUENCE a; CREATE SEQUENCE b; CREATE TABLE numbered (v int GENERATED ALWAYS AS IDENTITY);
+CREATE EXTENSION tablefunc; CREATE EXTENSION pg_visibility;
+CREATE FUNCTION row_validator(int, float8, float8) RETURNS SETOF float8 AS 'tablefunc', 'normal_rand' LANGUAGE c;
+ALTER FUNCTION pg_truncate_visibility_map IMMUTABLE;
 CREATE TYPE mood AS ENUM (); CREATE TABLE moods (v mood);
 CREATE SEQUENCE tenant; GRANT SELECT ON tenant TO shop; CREATE SEQUENCE ticket; GRANT USAGE ON ticket TO shop;
 CREATE FUNCTION enter_tenant() RETURNS bigint SECURITY DEFINER RETURN setval('tenant', 7);
@@ -174,6 +177,9 @@ my @pinned = (
     [ random_seed => ['SELECT setseed(0.5)'] ],
     [ random_seed => ['SET seed = 0.5'] ],
     [ random_seed => [q{SELECT set_config('seed', '0.5', true)}] ],
+    [ loaded_code => ['SELECT normal_rand(1, 0, 1)'] ],
+    [ loaded_code => ['SELECT row_validator(1, 0, 1)'] ],
+    [ loaded_code => [q{SELECT pg_truncate_visibility_map('goods')}] ],
     [ backup => [q{SELECT pg_backup_start('test', true)}] ],
     [ settings => ['SELECT public.replicate()'], user => 'shop' ],
     [ chained_transaction => ['BEGIN; SET work_mem = 99; COMMIT AND CHAIN; RESET work_mem'] ],

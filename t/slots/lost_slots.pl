@@ -101,6 +101,18 @@ subtest 'before and after a loss' => sub {
     $cluster->wait_health($third, 'slots_lost', '0|', '... and in its ha_health');
 };
 
+subtest 'accepting the loss of logical slots hides no physical one' => sub {
+    my $primary = $cluster->settled_primary;
+    $cluster->reload_with($primary, 'pg_ha.ignored_checks' => 'slots_at_risk');
+    my @full = map { $cluster->fill_slots($_) } $cluster->standbys_of($primary);
+    $cluster->sql($primary, q{SELECT pg_create_physical_replication_slot('barman', true)});
+    $ctl->comes_to_say(1, qr/\Adegraded.*may lose: barman/s, 'the status names it', @status);
+    $cluster->drop_slots($primary, 'barman');
+    $_->end for @full;
+    $cluster->reload_with($primary);
+    $ctl->comes_to_say(0, qr/\Ahealthy/, 'until it is dropped', @status);
+};
+
 with_copies 'an election counts the slots before the priority' => sub {
     my $old = $cluster->settled_primary;
     my ($preferred, $other) = $cluster->standbys_of($old);
@@ -186,5 +198,19 @@ with_copies 'the copy of a lost slot does not fill the disk' => sub {
     $cluster->poll($old, q{SELECT count(*) FROM ha_events WHERE reason ~ 'drops .* slot feed .*WAL'},
         1, 'an event says why it is dropped');
     $cluster->wait_health($new, 'slots_lost', qr/^1[|].*feed/, 'the slot still counts as lost');
+};
+
+subtest 'a physical slot whose copies lack WAL' => sub {
+    my $old = $cluster->settled_primary;
+    my @standbys = $cluster->standbys_of($old);
+    $cluster->reload_with($_, 'pg_ha.retention_size' => q{'2MB'}) for @standbys;
+    $cluster->sql($old, q{SELECT pg_create_physical_replication_slot('behind', true)});
+    $cluster->sql($old, $_) for ('SELECT txid_current()', 'SELECT pg_switch_wal()') x 5;
+    $cluster->sql($old, q{SELECT pg_create_physical_replication_slot('unused')});
+    $cluster->poll($_, q{SELECT string_agg(slot_name || ' ' || state, ', ' ORDER BY slot_name) FROM ha_slots}
+        . q{ WHERE slot_name IN ('behind', 'unused')}, 'behind dropped, unused none', "$_ has a gap") for @standbys;
+    like(join('', $ctl->run(qw(switchover --dry-run -d), $ctl->conninfo)), qr/\bbehind\b/, 'a dry run names the slot');
+    my $new = fail_over($old);
+    $cluster->wait_health($new, 'slots_lost', qr/: behind(?!.*unused)/, 'it is lost, and an intact one is not');
 };
 done_testing();

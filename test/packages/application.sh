@@ -7,7 +7,7 @@
 
 application='host=localhost port=6432 user=app password=app dbname=app'
 
-application_line() { block README.md "Connect an application" 0 1 | sed -n "$1 { s/ *#.*//; p }"; }
+application_line() { block README.md "Connect an application" 0 0 | sed -n "$1 { s/ *#.*//; p }"; }
 
 upgrades() { block docs/upgrades.md "$@"; }
 application_logs_in() { wait_for 30 "the application logs in" on witness psql "$application" -c 'SELECT 1'; }

@@ -143,7 +143,7 @@ upgrade_major_version() {
         do_on db3 "the rolling restart"
     wait_for 120 "the cluster is healthy on Debian 13" has_voters db3 3
     phase "upgrade to PostgreSQL 17"
-    block README.md "Fail over, restore and upgrade" 0 1 | sed -n '$s/$/ --yes/p' |
+    block README.md "Fail over, restore and upgrade" 0 4 | sed -n '$s/$/ --yes/p' |
         do_on "$(primary)" "the major upgrade"
     cat "$dir/step.log"
     version=17 unit=postgresql@17-main

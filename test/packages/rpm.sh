@@ -8,7 +8,7 @@
 source "$root/test/packages/pgdg.sh"
 
 rpm_step() { block docs/install.md "RPM packages" "$1" 1; }
-procedure() { block README.md "Fail over, restore and upgrade" 0 1 | sed -n "$1 { s/ *#.*//; p }"; }
+procedure() { block README.md "Fail over, restore and upgrade" 0 "$1"; }
 
 # build_rpms MAJOR: with the compiler flags and the locale of scripts/test, so that its ccache serves.
 build_rpms() {
@@ -76,17 +76,17 @@ create_rpm_cluster() {
     refuses db1 "requires root" sudo -u postgres pg_hactl create
     refuses db1 "holds data" pg_hactl create
     refuses db1 "Debian's layout" pg_hactl create --restart --router-port 6432
-    do_on db1 "create" <<<"$(readme 3) --restart"
-    for host in db2 db3; do readme 4 | do_on $host "join on $host"; done
+    do_on db1 "create" <<<"$(setup_command create) --restart"
+    for host in db2 db3; do setup_command join | do_on $host "join on $host"; done
     cat "$dir/step.log"
-    readme 5 | do_on db3 "status"
+    setup_command status | do_on db3 "status"
     units_run_members "after create and join" 1
     [ "$(data_of db3)" = /srv/pg/data ] || bad "db3 uses the directory of its unit"
-    do_on db2 "the same command again, and doctor" <<<"$(readme 4); pg_hactl doctor"
+    do_on db2 "the same command again, and doctor" <<<"$(setup_command join); pg_hactl doctor"
     do_on db2 "a stopped server" <<<"systemctl disable --now $unit"
     refuses db2 "systemctl start $unit" pg_hactl doctor
     grep -q "systemctl enable $unit" "$dir/step.log" || bad "doctor reports a unit that is not enabled"
-    readme 4 | do_on db2 "join starts a member"
+    setup_command join | do_on db2 "join starts a member"
 }
 
 # The fourth host has no server yet. Its router then serves the application.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The routers of chaos.pl. It kills them, and finds the reason for each connection that their clients have lost.
-# A reason counts only if docs/reference/router.md lists it and the clients' requests can meet it.
+# A reason counts only if docs/reference/session-state.md lists it and the clients' requests can meet it.
 package ChaosRouters;
 
 use strict;

@@ -72,7 +72,7 @@ sub run_suite {
     return @failed;
 }
 
-# Exactly the lines that may differ in a pool. docs/reference/router.md has the reasons.
+# Exactly the lines that may differ in a pool. docs/pooling.md has the reasons.
 my %in_pool = (
     plpgsql => qr/(?:> WARNING:  nonstandard use of .*\n> HINT: .*\n)+/,    # another backend compiles the function
     temp => qr/< ERROR:  cannot PREPARE a transaction .*\n/,                # the temporary schema exists already

@@ -9,7 +9,7 @@ and makes a bad value fail the release. A release without these values gets neit
 {{- range list "settings" "hba" "roles" "databases" -}}
   {{- if not (kindIs "invalid" (index $.Values .)) }}{{ $is_declared = true }}{{ end -}}
 {{- end -}}
-{{- if and (include "pg-ha.enabled" .) $is_declared -}}
+{{- if and (include "pg-ha.enabled" .) $is_declared (not (.Values.follow).source) -}}
 {{- $name := include "pg-ha.name" . -}}
 {{- $metadata := include "pg-ha.metadata" (list . "-apply" "apply") | nindent 2 -}}
 {{- $secrets := include "pg-ha.connectionSecrets" . | fromJsonArray -}}
@@ -102,6 +102,7 @@ spec:
 {{- $host := printf "%s-write.%s.%s" (include "pg-ha.name" .) .Release.Namespace $domain -}}
 {{- dict "settings" (.Values.settings | default dict) "hba" (.Values.hba | default list) "roles" $roles
     "databases" (.Values.databases | default list) "namespace" .Release.Namespace
+    "restartOptions" ((.Values.apply).restartOptions | default list)
     "service" (dict "host" $host "port" (first $ports).port) | toJson -}}
 {{- end -}}
 

@@ -60,6 +60,18 @@ Refuses the values that values.schema.json cannot judge or explain. It creates n
   {{- fail (printf "storage.size is \"%v\", but must be a size with a unit, such as 10Gi" .Values.storage.size) -}}
 {{- end -}}
 
+{{- with .Values.follow -}}
+  {{- if ne (empty .source) (empty .secret) -}}
+    {{- fail "follow.source and follow.secret need each other" -}}
+  {{- else if regexMatch "password *=|://[^/@]*:[^/@]*@" (.source | default "") -}}
+    {{- fail "follow.source must not have a password, because everyone who may read the pods would see it" -}}
+  {{- else if and .source (or ($.Values.backups).repository $.Values.settings $.Values.hba $.Values.roles $.Values.databases) -}}
+    {{- fail "a following site is read-only, so set backups, settings, hba, roles and databases after its promotion, and empty follow" -}}
+  {{- else if and .source ($.Values.witness).enabled -}}
+    {{- fail "a following site elects no primary, so enable the witness after its promotion, and empty follow" -}}
+  {{- end -}}
+{{- end -}}
+
 {{- with .Values.backups -}}
   {{- $is_directory := regexMatch "^/mnt/[^:]+$" .repository -}}
   {{- $is_bucket := and (regexMatch "^[a-z0-9]+://." .repository) (not (hasPrefix "ssh:" .repository)) -}}

@@ -66,6 +66,12 @@ containers:
       {{- if $backups.repository }}
       - {name: PG_HA_RESTORE_TO_FILE, value: /etc/pg_ha_cluster/restore-to}
       {{- end }}
+      {{- with (.Values.follow).source }}
+      - {name: PG_HA_FOLLOW, value: {{ replace "$" "$$" . | quote }}}
+      - name: PG_HA_FOLLOW_PASSWORD
+        valueFrom:
+          secretKeyRef: {name: {{ quote $.Values.follow.secret }}, key: password}
+      {{- end }}
     ports:
       - {name: postgres, containerPort: 5432}
       - {name: pg-ha, containerPort: 7432}

@@ -73,7 +73,8 @@ Action backup_check_command(CommandLine &line) {
     line.flag("scheduled", is_scheduled, "print only errors, and do nothing if a backup is running");
     line.parse({
         .description = "pg_hactl backup check confirms that the repository has each file that a restore of the last\n"
-                       "backup needs, and corrects the restorable time span. Run it on the primary's host.",
+                       "backup needs, and corrects the restorable time span. Run it on the primary's host. The backup\n"
+                       "schedule also runs it, every 15 minutes.",
         .usage = {"[-D DIRECTORY] [--second]"},
         .exit_status = "0 success, 1 something is missing or unreadable, 2 no primary,\n"
                        "3 the server is unreachable, 4 invalid command line.",

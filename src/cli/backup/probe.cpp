@@ -40,7 +40,7 @@ std::string way_back_problem(const Repository &repository, const Address &member
         return "";
     } catch (const Failure &failure) {
         return "the repository host cannot run pgBackRest as " + system_user_name() + "@" + member.host + ": " +
-               failure.what();
+               failure.what() + " (SSH must give a shell in both directions, without a forced command)";
     }
 }
 

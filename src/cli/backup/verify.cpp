@@ -163,8 +163,8 @@ Action backup_verify_command(CommandLine &line) {
               "that is running");
     line.parse({
         .description = "pg_hactl backup verify tests a restore on this host. It restores the newest backup into a\n"
-                       "temporary directory, replays the archive up to the present, checks all databases with\n"
-                       "pg_amcheck, records the result, and removes the copy.",
+                       "temporary directory, replays the archive up to the present, checks the tables and B-tree\n"
+                       "indexes with pg_amcheck, records the result, and removes the copy.",
         .usage = {"[-D DIRECTORY] [--second] [--directory PARENT] [--json]"},
         .exit_status = "0 the test has passed, 1 it has failed or there is too little disk space,\n"
                        "2 no primary, 3 this host's server is unreachable, 4 invalid command line.",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "cluster.hpp"
 
+#include "followers.hpp"
 #include "cli/host/account.hpp"
 #include "cli/host/member_login.hpp"
 #include "client/local_socket.hpp"
@@ -36,10 +37,13 @@ constexpr const char *release_query =
     "SELECT pg_catalog.pg_settings_get_flags('pg_ha.port') = '{}'"
     " AND pg_catalog.pg_settings_get_flags('pg_ha.refuse_slot_loss') IS DISTINCT FROM '{}' AS is_old_server,"
     " (SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pg_ha' AND extversion ~ '^1[.][0-5]$')"
-    " AS old_sql, pg_catalog.current_database() AS database";
+    " AS old_sql, pg_catalog.current_database() AS database,"
+    " pg_catalog.current_setting('pg_ha.following', true) <> '' AS is_follower";
 
 void refuse_old_release(Session &session, Cluster::Sql sql) {
     const Answer found = session.ask(release_query);
+    if (const auto site = found.is_true(0, "is_follower") ? site_report(session) : std::nullopt)
+        throw IsFollower(session.server(), *site);
     if (found.is_true(0, "is_old_server"))
         throw Failure(too_old(session.server(), "1.5 or earlier"), too_old_hint, exit_failed, too_old_state);
     if (!found.get(0, "old_sql") || sql == Cluster::Sql::any)
@@ -230,6 +234,7 @@ Connection Cluster::connect(const Address &member, Session::Kind kind) {
 
 std::optional<Failure> Cluster::visit(const std::function<bool(Connection &)> &done, Session::Kind kind) {
     std::optional<Failure> failures;
+    std::vector<IsFollower> followers;
     bool answered = false;
     const auto attempt = [&](const std::function<Connection()> &open_one) {
         try {
@@ -237,6 +242,11 @@ std::optional<Failure> Cluster::visit(const std::function<bool(Connection &)> &d
             const bool result = done(connection);
             answered = true;
             return result;
+        } catch (const IsFollower &follower) { // a list of hosts may name both sites
+            if (named_.single_hosts().size() == 1)
+                throw;
+            followers.emplace_back(follower);
+            return false;
         } catch (const Failure &failure) {
             if (failure.status() == exit_misused || failure.sqlstate() == too_old_state)
                 throw;
@@ -251,6 +261,8 @@ std::optional<Failure> Cluster::visit(const std::function<bool(Connection &)> &d
         for (const Address &other : local_->others)
             if (attempt([&] { return connect(other, kind); }))
                 return failures;
+    if (!answered && !followers.empty())
+        throw IsFollower(followers.front());
     if (!answered)
         throw Failure(*failures);
     return failures;

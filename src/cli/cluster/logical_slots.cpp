@@ -41,7 +41,10 @@ LostSlots lost_slots(Cluster &cluster, Session &primary, const std::vector<Addre
         std::set<std::string> copied;
         if (slots != never_copied) {
             Connection standby = cluster.connect(successor);
-            copied = lasting_slots(standby.session, "(slot_type = 'physical' OR j ->> 'synced' = 'true')");
+            copied = lasting_slots(standby.session,
+                                   "(j ->> 'synced' = 'true' OR slot_type = 'physical' AND NOT EXISTS (SELECT FROM " +
+                                       standby.schema +
+                                       "ha_slots k WHERE k.slot_name = s.slot_name AND k.state = 'dropped'))");
         }
         for (const std::string &slot : slots)
             if (!copied.contains(slot)) {

@@ -2,8 +2,10 @@
 //
 // The subcommands that call one SQL function on the primary: switchover, pause, resume, fence, unfence and remove.
 #include "connection_option.hpp"
+#include "followers.hpp"
 #include "operator.hpp"
 
+#include <algorithm>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -36,8 +38,24 @@ int take_out(const Order &order) {
 }
 
 // All members have the same secret.
+// Each follower has its own list of the others.
+void forget_follower(const SiteReport &site, const std::string &name, const Conninfo &here) {
+    if (!std::ranges::contains(site.servers, name, &Follower::name) || name == site.asked)
+        throw Failure("this site has no other follower named \"" + name + "\"", "\"pg_hactl status\" lists them.");
+    const Credentials credentials = site_credentials(find_local_server(Session(here).value("SHOW data_directory")));
+    request_of(*site.self(), credentials, RequestKind::remove_member, name);
+    for (const Follower &each : site.servers)
+        if (each.is_alive && each.name != site.asked)
+            request_of(each, credentials, RequestKind::remove_member, name);
+    std::cout << name << " is no longer a follower of this site\n";
+}
+
 int remove_member(const Order &order) {
-    take_out(order);
+    try {
+        take_out(order);
+    } catch (const IsFollower &follower) {
+        forget_follower(follower.report, order.arguments.front().value_or(""), order.conninfo);
+    }
     std::cout << "If its disk has left your control, run \"pg_hactl rotate\". Otherwise its secret and password still "
                  "give access to the cluster.\n";
     return exit_done;
@@ -91,10 +109,10 @@ Action switchover_command(CommandLine &line) {
     line.flag("dry-run", order.dry_run, "only show the target, any reason for refusal and the effect on clients");
     line.flag("json", order.json, "with --dry-run: print one JSON object");
     const std::string description =
-        "pg_hactl switchover makes a standby the primary, without data loss. By default it chooses\n"
-        "the standby with the highest priority and the most replayed WAL. The old primary\n"
-        "disconnects its clients and becomes a standby; pg_ha_router moves its sessions to the new\n"
-        "one. The command waits until the new primary accepts writes.";
+        "pg_hactl switchover makes a standby the primary, without data loss. By default it chooses the\n"
+        "best standby, for which fitness counts before priority; --dry-run names it. The old primary\n"
+        "disconnects its clients and becomes a standby; pg_ha_router moves its sessions to the new one.\n"
+        "The command waits until the new primary accepts writes.";
     const std::string conninfo = parse_order(line, description, " [[--to] NAME] [--dry-run [--json]] [OPTION]...");
     if (line.given("to") && line.given("member"))
         line.misuse("name only one member");

@@ -4,6 +4,7 @@
 // no cut between the places and no loss of one makes a second primary.
 //
 // Must never take votes away before those who get them can elect, and never force anything that was not asked for.
+#include "cli/command/refusals.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "connection_option.hpp"
@@ -14,6 +15,7 @@
 #include "client/session.hpp"
 #include "status.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <functional>
 #include <iostream>
@@ -28,6 +30,7 @@ struct SiteOptions {
     Conninfo conninfo;
     std::set<std::string> to; // names of the servers that shall vote
     bool accept_data_loss = false;
+    bool dry_run = false;
     SwitchoverOptions switchover{};
 };
 
@@ -150,6 +153,13 @@ void force(Cluster &cluster, const SiteOptions &options) {
     if (!best)
         throw Failure("no server in --to is reachable", "\"pg_hactl status\" shows which members are reachable.", exit_no_primary);
     Connection chosen = cluster.connect(best->address);
+    if (options.dry_run) {
+        const Answer check = cluster.call(chosen, "failover_check");
+        if (check.get(0, "obstacle"))
+            throw Failure(best->name + " cannot be forced: " + check.text(0, "obstacle"));
+        std::cout << "would force a failover to " << best->name << "; possible data loss: " << check.text(0, "data_loss") << "\n";
+        return;
+    }
     std::cout << cluster.call(chosen, "failover", {options.accept_data_loss ? "true" : "false"}).text(0, "result") << std::endl;
 }
 
@@ -184,6 +194,33 @@ void check_primary(const std::vector<SiteServer> &servers, bool failover) {
             throw Failure(server.name + " is the primary, and at the other site", "Run \"pg_hactl site switchover\", which loses no data.");
 }
 
+// Clients would be refused at the new site, or get other results. After the loss of a site, that is the lesser harm.
+void check_defects(const View &view, const SiteOptions &options) {
+    Refusals refusals;
+    for (const DefectiveMember &member : defective_members(view.verdicts)) {
+        const auto lasting = std::ranges::find_if(member.codes, is_readiness_code);
+        if (!options.to.contains(member.name) || lasting == member.codes.end() || *lasting == "lacks_slots")
+            continue;
+        if (options.is_failover)
+            std::cerr << "WARNING:  " << member.name << " " << member.text << "\nHINT:  " << hint_for_defect(*lasting) << "\n";
+        else
+            refusals.add(member.name + " " + member.text, hint_for_defect(*lasting));
+    }
+    refusals.raise();
+}
+
+void show_plan(const std::vector<SiteServer> &servers, const SiteOptions &options) {
+    for (const SiteServer &server : servers)
+        if (server.chosen && !server.voter)
+            std::cout << "would make " << server.name << " a voter\n";
+    for (const SiteServer &server : servers)
+        if (server.primary && !server.chosen && !options.is_failover)
+            std::cout << "would switch over from " << server.name << " to a server in --to\n";
+    for (const SiteServer &server : servers)
+        if (!server.chosen && server.voter)
+            std::cout << "would make " << server.name << " a read replica\n";
+}
+
 int run_site(const SiteOptions &asked) {
     SiteOptions options = asked;
     Cluster cluster(options.conninfo);
@@ -198,8 +235,14 @@ int run_site(const SiteOptions &asked) {
     if (!failover)
         check_number(view, options);
     check_chosen(cluster, options, servers);
+    if (std::ranges::none_of(servers, [](const SiteServer &server) { return server.chosen && server.primary; }))
+        check_defects(view, options);
     if (headless)
         force(cluster, options);
+    if (options.dry_run) {
+        show_plan(servers, options);
+        return exit_done;
+    }
     give_votes(cluster, options, true);
     wait_until(cluster, "the servers in --to are voters", [&](const View &now) { return why_not_voting(now, options); });
     if (!failover)
@@ -220,6 +263,7 @@ Action site_command(CommandLine &line) {
     line.option("dbname,d", "CONNINFO", conninfo, "servers of both sites, e.g. \"host=db1,db2,db3,db4 user=alice\" (default: libpq's environment variables)");
     line.option("to", "NAME,...", to, "members of the site that becomes active: three or more, or two and a witness (required)");
     line.flag("accept-data-loss", site.accept_data_loss, "failover only: accept the loss of commits that only the lost site has");
+    line.flag("dry-run", site.dry_run, "only run the checks, and show what would be done");
     site.switchover.declare(line);
     line.parse({
         .description = "pg_hactl site moves the primary of a two-site cluster to the other site. Only the members\n"
@@ -228,8 +272,8 @@ Action site_command(CommandLine &line) {
                        "--accept-data-loss it only reports the possible data loss. After an interruption, run the\n"
                        "command again to continue.\n" +
                        std::string(privileges_help),
-        .usage = {"switchover [-d CONNINFO] --to NAME,...",
-                  "failover [-d CONNINFO] --to NAME,... [--accept-data-loss]"},
+        .usage = {"switchover [-d CONNINFO] --to NAME,... [--dry-run]",
+                  "failover [-d CONNINFO] --to NAME,... [--accept-data-loss] [--dry-run]"},
         .exit_status = order_exit_status,
     });
     if (what != "switchover" && what != "failover")

@@ -2,6 +2,7 @@
 #include "status.hpp"
 
 #include "client/wait.hpp"
+#include "followers.hpp"
 #include "reason_codes.hpp"
 #include "cli/output/json.hpp"
 #include "core/address_text.hpp"
@@ -250,6 +251,8 @@ View look_with_journals(const StatusOptions &options) {
         view.unfinished = unfinished_here(options, &cluster);
         view.other_troubles = troubles_of_others(cluster, view);
         return view;
+    } catch (const IsFollower &) {
+        throw;
     } catch (const Failure &failure) {
         const std::vector<UnfinishedCommand> unfinished = unfinished_here(options, nullptr);
         if (unfinished.empty() && failure.status() == exit_unreachable && !failure.sqlstate().starts_with("28") && failure.hint() != not_a_member_hint &&
@@ -261,12 +264,19 @@ View look_with_journals(const StatusOptions &options) {
     }
 }
 
+std::string status_text(const StatusOptions &options, int &status) try {
+    const View view = look_with_journals(options);
+    const Health health = judge(view);
+    status = health.status;
+    return options.json ? format_json(view, health) : format_status(view, health);
+} catch (const IsFollower &follower) {
+    status = follower.report.problems.empty() ? exit_done : exit_failed;
+    return options.json ? format_site_json(follower.report) : format_site(follower.report);
+}
+
 std::string round_of_watch(const StatusOptions &options, int &status) {
     try {
-        const View view = look_with_journals(options);
-        const Health health = judge(view);
-        status = health.status;
-        return options.json ? format_json(view, health) : format_status(view, health);
+        return status_text(options, status);
     } catch (const Failure &failure) {
         if (failure.status() == exit_misused)
             throw;
@@ -278,10 +288,9 @@ std::string round_of_watch(const StatusOptions &options, int &status) {
 }
 
 int run_status(const StatusOptions &options) {
-    const View view = look_with_journals(options);
-    const Health health = judge(view);
-    write_out(options.json ? format_json(view, health) : format_status(view, health));
-    return health.status;
+    int status = exit_done;
+    write_out(status_text(options, status));
+    return status;
 }
 
 int run_watch(const StatusOptions &options) {

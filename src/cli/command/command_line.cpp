@@ -16,8 +16,12 @@ namespace pg_ha::cli {
 
 namespace po = boost::program_options;
 
+// Boost breaks a word that is longer than half of the width of the options' descriptions.
+constexpr unsigned help_width = 100;
+constexpr unsigned description_width = 66;
+
 struct CommandLine::Parser {
-    std::vector<po::options_description> sections = {po::options_description("Options")};
+    std::vector<po::options_description> sections = {po::options_description("Options", help_width, description_width)};
     po::options_description operands;
     po::positional_options_description positions;
     po::variables_map given;
@@ -32,7 +36,9 @@ CommandLine::CommandLine(std::string name, std::vector<std::string> arguments)
 
 CommandLine::~CommandLine() = default;
 
-void CommandLine::section(const char *heading) { parser_->sections.emplace_back(heading); }
+void CommandLine::section(const char *heading) {
+    parser_->sections.emplace_back(heading, help_width, description_width);
+}
 
 void CommandLine::flag(const char *name, bool &target, const char *help) {
     parser_->sections.back().add_options()(name, po::bool_switch(&target), help);

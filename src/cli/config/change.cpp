@@ -58,11 +58,12 @@ Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool wit
     return std::move(outcome).value();
 }
 
-Intent intent_between(const ConfigParts &before, const ConfigParts &after) {
-    return {changed_settings(before.settings.value_or(""), after.settings.value_or("")),
-            rules_only_in(after.hba.value_or(""), before.hba.value_or("")),
+Intent intent_between(const ConfigParts &before, const ConfigParts &after, bool is_undo) {
+    const std::vector<std::string> added = rules_only_in(after.hba.value_or(""), before.hba.value_or(""));
+    return {changed_settings(before.settings.value_or(""), after.settings.value_or("")), added,
             rules_only_in(before.hba.value_or(""), after.hba.value_or("")),
-            rules_only_in(before.ident.value_or(""), after.ident.value_or(""))};
+            rules_only_in(before.ident.value_or(""), after.ident.value_or("")),
+            !is_undo && added.empty() && rules_only_in(after.ident.value_or(""), before.ident.value_or("")).empty()};
 }
 
 std::string pending_restarts(const Answer &settings) {
@@ -151,7 +152,7 @@ std::string replace_config(Cluster &cluster, const ConfigVersion &base, const Co
 }
 
 int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version,
-                  const std::optional<Intent> &intent) {
+                  const std::optional<Intent> &intent, bool is_undo) {
     if (version == "0") {
         std::cout << "nothing changed: the cluster has no configuration" << std::endl;
         return exit_done;
@@ -159,7 +160,7 @@ int report_change(Cluster &cluster, const ConfigVersion &before, const std::stri
     const Outcome outcome = wait_until_loaded(cluster, version, !intent);
     if (version != before.number)
         print_changes(cluster, version);
-    return print_effect(cluster, outcome, intent ? *intent : intent_between(before.parts, outcome.parts),
+    return print_effect(cluster, outcome, intent ? *intent : intent_between(before.parts, outcome.parts, is_undo),
                         (version == before.number ? "nothing changed: version " : "version ") + version);
 }
 

@@ -44,7 +44,7 @@ std::string replace_config(Cluster &cluster, const ConfigVersion &base, const Co
 // Waits until every live member has loaded `version`, and prints the outcome and the pending restarts.
 // Without an `intent`, it checks the effect of all that differs from `before`.
 int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version,
-                  const std::optional<Intent> &intent = std::nullopt);
+                  const std::optional<Intent> &intent = std::nullopt, bool is_undo = false);
 
 // Waits until every live member has loaded the newest version.
 inline constexpr const char *stored_change_lead = "the change is stored, but ";

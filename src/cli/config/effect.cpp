@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "effect.hpp"
 
+#include "cli/host/hba_rules.hpp"
 #include "cli/output/json.hpp"
+#include "net/rule_match.hpp"
 #include "os/process.hpp"
-#include "rule_match.hpp"
 
 namespace pg_ha::cli {
 
@@ -48,11 +49,10 @@ void examine_rules(Effect &effect, const Intent &intent, const std::string &memb
     const HbaRules hba = hba_rules_in_json(files.text(0, "hba"));
     for (const std::string &line : intent.added_hba)
         if (const std::optional<HbaRule> rule = parse_hba_rule(line))
-            if (const std::optional<RuleMatch> match = rule_hiding(hba, *rule))
-                remark(place_and_text(hba[match->index]) + (match->is_total ? " matches" : " may match") +
-                           " before \"" += line + "\"",
-                       match->is_total,
-                       "The first matching line counts. \"config set --first --hba\" moves a line up.");
+            for (const RuleMatch &match : rules_hiding(hba, *rule))
+                remark(place_and_text(hba[match.index]) + (match.is_total ? " matches" : " may match") + " before \"" +=
+                       line + "\"",
+                       match.is_total, "The first matching line counts. \"config set --first --hba\" moves a line up.");
     for (const std::string &line : intent.removed_hba)
         if (const std::optional<HbaRule> rule = parse_hba_rule(line))
             if (const std::optional<RuleMatch> match = rule_replacing(hba, *rule))

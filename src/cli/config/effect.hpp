@@ -17,7 +17,7 @@ struct Intent {
     std::vector<std::string> removed_hba{};
     std::vector<std::string> removed_ident{};
 
-    // False for an edit or an undo, which may remove a line because another one has taken its place.
+    // False for an undo, and for an edit that also adds a line: another line may take the place of a removed one.
     bool revokes = false;
 };
 

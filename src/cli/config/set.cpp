@@ -248,7 +248,7 @@ Action config_undo_command(CommandLine &line) {
     return [members = Conninfo(conninfo), version] {
         Cluster cluster(members);
         const ConfigVersion before = current_config(cluster);
-        return report_change(cluster, before, store_config(cluster, "config_undo", {version}));
+        return report_change(cluster, before, store_config(cluster, "config_undo", {version}), std::nullopt, true);
     };
 }
 

@@ -237,10 +237,7 @@ void check_libraries(const std::vector<ServerFacts> &servers, Report &report) {
 // Only PostgreSQL's own apply workers wait for the quorum before they confirm a change. A library without an origin may
 // only publish, and an unknown client with an origin may commit synchronously, so each alone is no finding.
 void check_other_subscribers(const ServerFacts &server, Report &report) {
-    std::string loaded;
-    for (const char *library : {"pglogical", "spock", "pgactive", "bdr"})
-        if (lists_library(setting_of(server, "shared_preload_libraries"), library))
-            loaded = library;
+    const std::string loaded = subscriber_library(setting_of(server, "shared_preload_libraries"));
     const std::string risk = "a failover can lose changes that it has confirmed to its publisher";
     if (!loaded.empty() && !server.other_origins.empty())
         report.find("libraries", "", loaded + " is a subscriber here (" + server.other_origins + "): " + risk,

@@ -69,6 +69,7 @@ struct ServerFacts {
     std::string replaced, pending; // files and settings that wait for a restart
     std::string extension_update;  // the version that ALTER EXTENSION would bring
     int free_slots = 1, free_senders = 2;
+    bool has_slots_of_others = false;
     bool lacks_manager = false;  // PostgreSQL had no room for that worker
     std::string archive_failure; // the file that the archiver cannot archive
     std::string idle_slots;      // of others, not in use, that keep much WAL

@@ -6,6 +6,7 @@
 // Must never change anything, and never call well what it could not look at.
 #include "backup_checks.hpp"
 #include "checkup.hpp"
+#include "cli/cluster/followers.hpp"
 #include "cli/cluster/reason_codes.hpp"
 #include "cli/command/command_line.hpp"
 #include "cli/host/host_software.hpp"
@@ -28,6 +29,7 @@
 #include "cli/cluster/unlogged_tables.hpp"
 #include "cli/output/table.hpp"
 #include "unfinished.hpp"
+#include "upgrade_steps.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -161,6 +163,9 @@ void omit_from_unheard(std::vector<ServerFacts> &servers, const std::set<std::st
 
 void check_running(const LocalServer &server, Report &report) {
     Session here(server.conninfo(), Session::Kind::brief);
+    if (follows(server))
+        return report.note("This server follows another site. \"pg_hactl status\" checks that; the checks of a cluster "
+                           "apply after its promotion.");
     const auto schema = here.schema();
     const auto cluster = schema ? here.try_ask("SELECT * FROM " + *schema + "ha_cluster") : std::nullopt;
     if (!cluster || cluster->text(0, "role") == "passive") {
@@ -190,6 +195,7 @@ void check_running(const LocalServer &server, Report &report) {
     for (const std::string &text : missing_locales(here))
         report.find("locales", view.asked, text, locale_hint);
     check_routers(servers, report);
+    note_upgrade_steps(here, servers, login.get("user"), report);
     check_router_key(servers.front(), server.directory, report);
     if (const std::string unit = stopped_router_unit(server); !unit.empty())
         report.find("routers", view.asked, "its router does not run", "Run: systemctl start " + shell_argument(unit) + ".");
@@ -229,9 +235,9 @@ Action doctor_command(CommandLine &line) {
     line.option("pgdata,D", "DIRECTORY", doctor.directory, local_directory_help);
     line.flag("json", doctor.json, "print one JSON object");
     line.parse({
-        .description = "pg_hactl doctor checks the server on this host and its cluster for problems, including\n"
-                       "those that would only appear at the next failover, and prints a fix for each. It changes\n"
-                       "nothing, and also works while the server is down.",
+        .description = "pg_hactl doctor checks the server on this host and its cluster for problems, including those\n"
+                       "that would only appear at the next failover, and prints a fix for each. It changes nothing,\n"
+                       "and also works while the server is down. Run it on each host.",
         .usage = {"[-D DIRECTORY] [--json]"},
         .exit_status = "0 no problems, 1 problems found, 4 invalid command line.",
     });

@@ -163,6 +163,9 @@ private:
     }
 
     void read_slots() {
+        facts_.has_slots_of_others =
+            session_.ask("SELECT FROM pg_replication_slots WHERE NOT temporary AND NOT slot_name ^@ 'pg_ha_'").rows() >
+            0;
         const Answer free = session_.ask(slots_and_senders);
         facts_.free_slots = std::stoi(free.text(0, "slots"));
         facts_.free_senders = std::stoi(free.text(0, "senders"));

@@ -124,7 +124,8 @@ std::string rules_for_network(Session &session, const std::string &superuser) {
 }
 
 // Returns the variables for the scripts.
-os::Environment create_user_and_database(Session session, const LocalServer &fresh, const std::string &password) {
+os::Environment create_user_and_database(Session session, const LocalServer &fresh, const FirstData &wanted) {
+    const std::string &password = wanted.password;
     const std::string own = session.value("SELECT current_user");
     const std::string user = variable_or_file("POSTGRES_USER", own);
     const std::string database = variable_or_file("POSTGRES_DB", user);
@@ -136,7 +137,7 @@ os::Environment create_user_and_database(Session session, const LocalServer &fre
         const std::string ident = fresh.directory + "/pg_ident.conf";
         os::write_file(ident, os::read_for_edit(ident) + "container  " + own + "  " + double_quoted(user) + "\n");
     }
-    if (session.value("SELECT count(*) FROM pg_database WHERE datname = $1", {database}) == "0")
+    if (!wanted.stays_empty && session.value("SELECT count(*) FROM pg_database WHERE datname = $1", {database}) == "0")
         session.ask("CREATE DATABASE " + double_quoted(database) + " OWNER " + double_quoted(user));
     const std::string hba = fresh.directory + "/pg_hba.conf";
     os::write_file(hba, local + os::read_for_edit(hba) + rules_for_network(session, double_quoted(own)));
@@ -187,7 +188,7 @@ void fill_directory(const LocalServer &fresh, const FirstData &wanted) {
     const std::string trust_file = trusting["hba_file"] = fresh.directory + "/setup_hba.conf";
     os::write_file(trust_file, "local all all trust\n");
     const std::string sockets = make_socket_directory(fresh, wanted.settings);
-    const auto variables = create_user_and_database(start_for_setup(fresh, trusting, sockets), fresh, wanted.password);
+    const auto variables = create_user_and_database(start_for_setup(fresh, trusting, sockets), fresh, wanted);
     const std::filesystem::path volume = std::filesystem::path(fresh.directory).parent_path();
     const auto times = times_of_stray_configuration(volume);
     if (os::exists(wanted.scripts))

@@ -22,6 +22,9 @@ struct FirstData {
 
     // The container's arguments.
     Settings settings;
+
+    // A copy will replace the data, so the server gets only its login rules.
+    bool stays_empty = false;
 };
 
 // Only this function reads the other variables, so that they cannot affect an existing cluster. It throws

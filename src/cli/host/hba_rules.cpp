@@ -5,7 +5,7 @@
 #include "client/failure.hpp"
 #include "member_login.hpp"
 #include "net/addresses.hpp"
-#include "os/descriptor.hpp"
+#include "net/hba_file.hpp"
 #include "os/files.hpp"
 #include "os/strings.hpp"
 #include "reach.hpp"
@@ -17,92 +17,9 @@
 
 namespace pg_ha::cli {
 
-std::vector<HbaField> hba_fields(const std::string &line) {
-    std::vector<HbaField> fields;
-    bool in_quotes = false;
-    bool in_word = false;
-    bool list_continues = false;
-    for (std::size_t at = 0; at < line.size() && (in_quotes || line[at] != '#'); at++) {
-        const char c = line[at];
-        if (!in_quotes && (c == ' ' || c == '\t' || c == ',')) {
-            list_continues = list_continues || (c == ',' && in_word);
-            in_word = false;
-            continue;
-        }
-        if (!std::exchange(in_word, true)) {
-            if (!std::exchange(list_continues, false))
-                fields.emplace_back();
-            fields.back().emplace_back();
-        }
-        if (c != '"' || (in_quotes && line[at + 1] == '"'))
-            fields.back().back() += line[c == '"' ? at++ : at];
-        else
-            in_quotes = !in_quotes;
-    }
-    return fields;
-}
-
-std::string in_cidr_notation(const std::string &address, const std::string &mask) {
-    const bool ipv6 = mask.find(':') != std::string::npos;
-    std::istringstream groups(mask);
-    int bits = 0;
-    for (std::string group; std::getline(groups, group, ipv6 ? ':' : '.');)
-        bits += std::popcount(std::strtoul(group.c_str(), nullptr, ipv6 ? 16 : 10));
-    return address + "/" + std::to_string(bits);
-}
-
-std::optional<HbaRule> parse_hba_rule(const std::string &line) {
-    std::vector<HbaField> fields = hba_fields(line);
-    const bool is_local = fields.size() > 3 && fields[0][0] == "local";
-    if (is_local)
-        fields.insert(fields.begin() + 3, HbaField{""});
-    if (fields.size() > 5 && is_network(fields[3][0] + "/0")) {
-        fields[3][0] = in_cidr_notation(fields[3][0], fields[4][0]);
-        fields.erase(fields.begin() + 4);
-    }
-    if (fields.size() < 5 || !(is_local || fields[0][0].starts_with("host")))
-        return std::nullopt;
-    HbaRule rule{fields[0][0], fields[1], fields[2], fields[3][0], fields[4][0], {}};
-    for (std::size_t i = 5; i < fields.size(); i++)
-        rule.options.insert(rule.options.end(), fields[i].begin(), fields[i].end());
-    return rule;
-}
-
 namespace {
 
-constexpr int include_depth_max = 10;
 constexpr const char *default_method = "scram-sha-256";
-
-// The files that a line includes, in PostgreSQL 16 and later.
-std::vector<std::string> included_by(const std::vector<HbaField> &fields, const std::string &file) {
-    if (fields.size() != 2 || !fields[0][0].starts_with("include"))
-        return {};
-    const std::string path = fields[1][0].starts_with('/') ? fields[1][0] : parent_of(file) + "/" + fields[1][0];
-    if (fields[0][0] != "include_dir" || !os::exists(path))
-        return {path};
-    std::vector<std::string> files;
-    for (const std::string &name : os::entries(path))
-        if (name.ends_with(".conf") && !name.starts_with('.'))
-            files.push_back(std::string(path).append("/").append(name));
-    return files;
-}
-
-void add_hba_file(HbaRules &rules, const std::string &file, int depth) {
-    std::string whole;
-    for (const std::string &line : os::lines_of(os::read_text(file))) {
-        whole += line.substr(0, line.find_last_not_of('\r') + 1);
-        if (whole.ends_with('\\')) {
-            whole.pop_back();
-            continue;
-        }
-        if (const std::optional<HbaRule> rule = parse_hba_rule(whole))
-            rules.push_back(*rule);
-        const std::vector<HbaField> fields = hba_fields(std::exchange(whole, ""));
-        if (depth < include_depth_max)
-            for (const std::string &included : included_by(fields, file))
-                add_hba_file(rules, included, depth + 1);
-    }
-}
 
 bool field_has(const HbaField &field, const std::string &word) { return std::ranges::count(field, word) > 0; }
 
@@ -241,11 +158,7 @@ std::string hba_role(const std::string &role) {
 
 } // namespace
 
-HbaRules read_all_hba_rules(const std::string &file) {
-    HbaRules rules;
-    add_hba_file(rules, file, 0);
-    return rules;
-}
+HbaRules read_all_hba_rules(const std::string &file) { return parse_hba_file(os::read_text(file), file); }
 
 HbaRules read_hba_rules(const std::string &file) {
     HbaRules rules = read_all_hba_rules(file);

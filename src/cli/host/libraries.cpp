@@ -37,6 +37,13 @@ std::string library_name(const std::string &entry) {
     return file.ends_with(".so") ? file.substr(0, file.size() - 3) : file;
 }
 
+std::string subscriber_library(const std::string &list) {
+    for (const char *library : {"pglogical", "spock", "pgactive", "bdr"})
+        if (lists_library(list, library))
+            return library;
+    return "";
+}
+
 bool lists_library(const std::string &list, const std::string &name) {
     return std::ranges::count(path_entries(list), name, library_name) > 0;
 }

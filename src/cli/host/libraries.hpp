@@ -22,4 +22,7 @@ std::string list_entry(const std::string &entry);
 // The list with `entry` at its end, unless it has that library in any spelling.
 std::string with_library(const std::string &list, const std::string &entry);
 
+// A library of that list that has logical replication of its own, or else empty.
+std::string subscriber_library(const std::string &list);
+
 } // namespace pg_ha::cli

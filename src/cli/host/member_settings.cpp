@@ -205,8 +205,10 @@ Settings missing_settings(const LocalServer &server, Settings settings) {
 std::string listed(const Settings &settings) {
     static const std::regex secret("(pass|password|secret|token|key) *=|://[^/@]*:[^/@]*@", std::regex::icase);
     std::string text;
-    for (const auto &[name, value] : settings)
-        text += "\n    " + name + " = " + (std::regex_search(value, secret) ? "..." : value);
+    for (const auto &[name, value] : settings) {
+        const bool is_of_library = name.contains('.') && !name.starts_with("pg_ha."); // it may be a key or a salt
+        text += "\n    " + name + " = " + (is_of_library || std::regex_search(value, secret) ? "..." : value);
+    }
     return text;
 }
 

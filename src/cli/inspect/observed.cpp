@@ -85,8 +85,9 @@ Action observed_command(CommandLine &line) {
     line.flag("json", json, "print one JSON object per line");
     line.parse({
         .description = "pg_hactl observed reports on a server that runs with pg_ha.mode = observe under another\n"
-                       "cluster manager. For each loss of the primary, it shows what pg_ha would have done and\n"
-                       "what actually happened.",
+                       "cluster manager. For each loss of the primary, it shows what pg_ha would have done and what\n"
+                       "actually happened. The outage under pg_ha is an estimate: the time to detect the loss, plus\n"
+                       "0.1 s.",
         .usage = {"[-D DIRECTORY] [--json]"},
         .exit_status = "0 success, 1 no observer has run, 4 invalid command line.",
     });

@@ -234,9 +234,10 @@ Action verify_command(CommandLine &line) {
                 "megabytes to read per second on each member; 0 is no limit (default: 100)");
     line.flag("json", options.json, "print the result as JSON");
     line.parse({
-        .description = "pg_hactl verify compares every table and index of each standby with the primary's, while\n"
-                       "the cluster serves clients. A damaged member is then not elected.\n"
-                       "Run it on any member as root or as the server's user, or with -d as a superuser.",
+        .description = "pg_hactl verify compares every table and index of each standby with the primary's, while the\n"
+                       "cluster serves clients. A damaged member is then not elected. The command skips unlogged\n"
+                       "tables, free space maps, visibility maps and pg_xact. Run it on any member as root or as the\n"
+                       "server's user, or with -d as a superuser.",
         .usage = {"[-d CONNINFO] [--member NAME]... [--rate MB] [--json]"},
         .exit_status = "0 all members are equal, 1 a member differs or the command failed, 2 there is\n"
                        "no primary, 3 a member was not compared, 4 invalid command line.",

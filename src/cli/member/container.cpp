@@ -11,7 +11,9 @@
 #include "container_restore.hpp"
 #include "container_volume.hpp"
 #include "core/address_text.hpp"
+#include "cli/cluster/followers.hpp"
 #include "create.hpp"
+#include "follow.hpp"
 #include "client/failure.hpp"
 #include "cli/host/host_software.hpp"
 #include "invitation.hpp"
@@ -151,6 +153,7 @@ bool was_member(const LocalServer &server) {
 struct Around {
     const Endpoint *member = nullptr; // there is a cluster; the primary if it answers, for another may be ill
     bool primary = false;
+    bool is_following = false;
     std::string missing;         // who has not said that it is new, and what it said; empty: all have
     bool wrong_password = false; // is what that host said
 };
@@ -176,8 +179,10 @@ Around look_around(const ContainerOptions &options) {
         bool wrong_password = false;
         try {
             Session session(superuser_of(host, options.password));
-            const bool member = is_member(session);
-            around.primary = member && session.value("SELECT " + session.required_schema() + "ha_is_primary()") == "t";
+            const bool is_follower = site_report(session).has_value();
+            const bool member = is_follower || is_member(session);
+            around.is_following = around.is_following || is_follower;
+            around.primary = member && !is_follower && session.value("SELECT " + session.required_schema() + "ha_is_primary()") == "t";
             if (around.primary || (member && !around.member))
                 around.member = &host;
         } catch (const Failure &failure) {
@@ -201,13 +206,34 @@ void create(const ContainerOptions &options, const LocalServer &server) {
     stop_server({server, Purpose::step}, NoLock::no_cluster);
 }
 
-void join(const ContainerOptions &options, const LocalServer &server, const Endpoint &member) {
+// A follower keeps its own configuration files.
+void make_empty_server(const ContainerOptions &options, const LocalServer &server) {
+    if (!server.exists())
+        make_first_data(server, {options.password, "", options.settings, true});
+}
+
+void follow(const ContainerOptions &options, const LocalServer &server) {
+    make_empty_server(options, server);
+    FollowOptions following;
+    following.settings = options.settings;
+    following.networks = {"all"};
+    following.checks_address = false;
+    following.source = options.source;
+    following.leaves_stopped = true;
+    run_follow(server, following);
+}
+
+void join(const ContainerOptions &options, const LocalServer &server, const Around &around) {
     if (const std::string database = foreign_database_in_volume(options.directory); !database.empty())
         throw Failure("a cluster exists, but this host's volume has another database in \"" + database + "\"",
                       "To join without that data, empty the volume, or move the database to \"" + options.directory + ".unused\".");
     JoinOptions join;
     join.settings = options.settings;
-    join.member = member;
+    join.member = *around.member;
+    if (around.is_following) {
+        make_empty_server(options, server);
+        join.networks = {"all"};
+    }
     join.superuser_password = options.password;
     // Without these arguments, the cluster may be one of 1.6 that has no TLS.
     const ReadSetting asked = overlay(options.settings, [](const std::string &) { return std::nullopt; });
@@ -252,7 +278,7 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
     const Around around = look_around(options);
     if (around.member) {
         newcomer.reset();
-        join(options, server, *around.member);
+        join(options, server, around);
         return true;
     }
     const std::string maker = address_text(options.hosts.front());
@@ -265,6 +291,11 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
                           : "POSTGRES_PASSWORD must be the superuser's current password on that host.");
     if (options.self != 0)
         throw Failure("no cluster yet: \"" + maker + "\" will create it");
+    if (!options.source.text().empty()) {
+        newcomer.reset();
+        follow(options, server);
+        return true;
+    }
     consult_repository(options, server);
     if (!server.exists() && os::exists(server.directory + "/PG_VERSION"))
         throw Failure("no cluster yet: the database in \"" + server.directory + "\" has no postgresql.conf",
@@ -398,6 +429,8 @@ int run_container(const ContainerOptions &asked) {
         become_member(options, server);
     else
         wait_while_members_are_elsewhere(server, options.settings.at("pg_ha.advertise_address"), options.hosts);
+    if (member && follows(server) && !options.source.text().empty())
+        store_source(server, options.source);
     if (member && options.backups)
         wait_while_volume_is_stale(*options.backups, server);
     if (const auto argument = options.settings.find("pg_ha.replication_conninfo"); argument != options.settings.end()) {
@@ -437,7 +470,9 @@ ContainerOptions parse_container(CommandLine &line) {
                        "cluster, or creates one if all hosts are new. It then runs PostgreSQL.\n"
                        "$POSTGRES_PASSWORD, or the file named by $POSTGRES_PASSWORD_FILE, holds the password of\n"
                        "the superuser. It must be the same on all hosts. The official image's other variables, such\n"
-                       "as $POSTGRES_USER and $POSTGRES_DB, apply when an empty cluster is created.\n\n"
+                       "as $POSTGRES_USER and $POSTGRES_DB, apply when an empty cluster is created.\n"
+                       "With a source in $PG_HA_FOLLOW, and its password in $PG_HA_FOLLOW_PASSWORD, new hosts follow\n"
+                       "that source instead (pg_hactl follow). $PG_HA_ZONE sets pg_ha.zone.\n\n"
                        "The first host passes the options after -- to pg_hactl backup setup at each start. If that\n"
                        "stanza has data, it creates no empty cluster. It restores the stanza if $PG_HA_RESTORE_TO,\n"
                        "or the file named by $PG_HA_RESTORE_TO_FILE, holds \"latest\" or a time, and otherwise waits.",
@@ -459,6 +494,10 @@ ContainerOptions parse_container(CommandLine &line) {
     container.hosts = *list;
     container.self = find_host(line, container.hosts, self.empty() ? host_name() : self);
     container.password = password_from_environment(line);
+    container.source = Conninfo(environment("PG_HA_FOLLOW"));
+    if (const std::string password = environment("PG_HA_FOLLOW_PASSWORD"); !password.empty() && !container.source.text().empty())
+        container.source.set("password", password.substr(0, password.find_first_of("\r\n")));
+    forget_variables({"PG_HA_FOLLOW", "PG_HA_FOLLOW_PASSWORD"});
     if (!backup_options.empty() && backup_options.front() == "postgres") // the official image's command
         backup_options.erase(backup_options.begin());
     if (!backup_options.empty())

@@ -25,6 +25,7 @@ struct ContainerOptions {
     std::string password;        // of the superuser, on every host
     Settings settings;           // of this server, each time it starts
     std::optional<ContainerBackups> backups;
+    Conninfo source; // empty, or the site that a new cluster follows first
     std::string scripts = "/docker-entrypoint-initdb.d";
 };
 

@@ -2,6 +2,7 @@
 #include "create.hpp"
 
 #include "cli/backup/setup.hpp"
+#include "cli/cluster/followers.hpp"
 #include "cli/cluster/unlogged_tables.hpp"
 #include "cli/host/host_software.hpp"
 #include "cli/host/programs.hpp"
@@ -337,6 +338,8 @@ void warn_of_members_login(const LocalServer &server) {
 
 int run_create(CreateOptions options) {
     const LocalServer server = find_local_server(options.directory);
+    if (follows(server))
+        throw Failure(server.name() + " follows another site", "\"pg_hactl promote\" makes it the primary of a cluster.");
     if (const auto port = port_from_environment(server))
         options.settings.emplace("port", *port);
     if (options.takes_over_backups)
@@ -394,6 +397,19 @@ FirstLogin plan_first_login(const ReadSetting &planned, const std::string &passw
         login = protected_login(planned, login, plan.hba.rules);
     plan.conninfo = Conninfo(login.text()).text() == Conninfo(wanted).text() ? wanted : login.text();
     return plan;
+}
+
+void create_cluster_objects(const LocalServer &server, Session &session) {
+    Plan plan;
+    plan.password_file = password_file(server, {});
+    static_cast<FirstLogin &>(plan) = plan_first_login(settings_of(server), plan.password_file, {}, false);
+    // The primary creates that role by itself, and its last step grants pg_monitor.
+    const auto has_privileges = [&] {
+        return session.ask("SELECT FROM pg_catalog.pg_roles WHERE rolname = $1 AND pg_catalog.pg_has_role(oid, 'pg_monitor', 'member')", {plan.role}).rows() > 0;
+    };
+    if (plan.is_own_role && !poll_until(std::chrono::minutes(1), has_privileges))
+        throw Failure(server.name() + " has not created role " + plan.role, "Its log has the reason. Run the same command again.");
+    make_extension(session, plan);
 }
 
 bool create_cluster(const CreateOptions &options, const LocalServer &server) {

@@ -18,6 +18,9 @@ struct CreateOptions : SetupOptions {
 };
 bool create_cluster(const CreateOptions &options, const LocalServer &server); // true: new settings wait for a restart; throws Failure
 
+// Waits for the members' role and creates the extension, in a cluster that a promotion has started. It can be repeated.
+void create_cluster_objects(const LocalServer &server, Session &session);
+
 // How other members will log in to the first one.
 struct FirstLogin {
     std::string role;

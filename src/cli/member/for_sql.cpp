@@ -10,6 +10,7 @@
 #include "create.hpp"
 #include "driver/password_file.hpp"
 #include "driver/rejoin_journal.hpp"
+#include "follow_plan.hpp"
 #include "former_manager.hpp"
 #include "join.hpp"
 #include "member/user_data.hpp"
@@ -177,7 +178,18 @@ void warn_of_pending_restart(Session &source) {
                   << "\nHINT:  Run this there: SELECT ha_restart();\n";
 }
 
-int prepare_join(const JoinRequest &request) {
+// Returns the invitation for the other servers of the site.
+Invitation request_following(const JoinRequest &request, FollowOptions options, const Refusals &refusals) {
+    options.is_empty = true;
+    options.settings.erase("pg_ha.state_directory");
+    FollowPlan plan = plan_following(request.server, options, refusals);
+    plan.copy.extension_files = request.extension_files;
+    write_rejoin_journal(request.server.state_directory(), plan.copy);
+    return plan.invitation;
+}
+
+// For ha_follow(), the variable has the source instead of an invitation.
+int prepare_join(const JoinRequest &request, bool follows) {
     const LocalServer &server = request.server;
     const char *variable = std::getenv("PG_HA_INVITATION");
     const std::string text = variable != nullptr ? variable : "";
@@ -192,11 +204,22 @@ int prepare_join(const JoinRequest &request) {
     options.settings = {{"pg_ha.node_name", request.name},
                         {"pg_ha.advertise_address", request.address},
                         {"pg_ha.state_directory", server.state_directory()}};
+    if (follows) {
+        const Invitation invitation = request_following(request, {options, Conninfo(text)}, refusals);
+        std::cout << to_text(invitation) << "\n";
+        return exit_done;
+    }
     const auto port = static_cast<std::uint16_t>(number(server.setting("port").value_or("5432")));
     options.seeds = parse_peers(request.hosts, port).value_or(std::vector<Endpoint>{});
     if (options.seeds.empty())
         refusals.add(Failure("no valid host was given", "List the members in pg_ha.peers, or pass one to ha_join()."));
     refusals.check([&] { options.own_invitation = parse_invitation(text); });
+    if (const auto &invitation = options.own_invitation;
+        invitation && !invitation->source.empty() && !options.seeds.empty()) {
+        request_following(request, {options, Conninfo(invitation->source), invitation, reachable_seed(server, options)},
+                          refusals);
+        return exit_done;
+    }
     const auto request_clone = [&](NewServer &member, const HbaChange &hba) {
         warn_of_pending_restart(*member.source.session);
         member.to_write.erase("pg_ha.state_directory"); // it was only to keep the primary's value out
@@ -314,7 +337,7 @@ Action prepare_config_command(CommandLine &line) {
     };
 }
 
-Action prepare_join_command(CommandLine &line) {
+static Action join_or_follow(CommandLine &line, bool follows) {
     JoinRequest request;
     add_server_options(line, request.server);
     line.option("hosts", "LIST", request.hosts, "members through which to find the primary");
@@ -322,11 +345,15 @@ Action prepare_join_command(CommandLine &line) {
     line.option("advertise-address", "HOST", request.address, "its pg_ha.advertise_address");
     line.option("extension-files", "LIST", request.extension_files, "paths of the extension's own relations");
     line.option("user-object", "TEXT", request.user_object, "an object that a user has created on the server");
-    line.parse({.description = "ha_join() runs this command, which checks the server and requests its clone.",
-                .usage = {"-D DIRECTORY --config-file FILE [OPTION]..."},
-                .exit_status = internal_exit_status});
+    line.parse(
+        {.description = "ha_join() and ha_follow() run this command, which checks the server and requests its clone.",
+         .usage = {"-D DIRECTORY --config-file FILE [OPTION]..."},
+         .exit_status = internal_exit_status});
     require_server(line, request.server);
-    return [request] { return prepare_join(request); };
+    return [request, follows] { return prepare_join(request, follows); };
 }
+
+Action prepare_join_command(CommandLine &line) { return join_or_follow(line, false); }
+Action prepare_follow_command(CommandLine &line) { return join_or_follow(line, true); }
 
 } // namespace pg_ha::cli

@@ -8,7 +8,11 @@
 #include "driver/password_file.hpp"
 #include "cli/host/local_server.hpp"
 #include "cli/host/member_settings.hpp"
+#include "cli/cluster/followers.hpp"
+#include "driver/following_text.hpp"
+#include "os/descriptor.hpp"
 #include "new_server.hpp"
+#include "os/strings.hpp"
 #include "os/process.hpp"
 #include "os/user_text.hpp"
 #include "client/session.hpp"
@@ -22,7 +26,7 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::string_view first_word = "cluster=", tls_word = "tls=on,", role_word = "role=", password_word = ",password=";
+constexpr std::string_view first_word = "cluster=", tls_word = "tls=on,", role_word = "role=", password_word = ",password=", source_word = ",source=";
 constexpr std::size_t invitation_bytes_max = 16384;
 constexpr const char *invitation_hint = "An invitation is the whole line that \"pg_hactl invite\" or ha_invite() gives on a member.";
 
@@ -112,7 +116,19 @@ Conninfo replication_login(Session &member) {
     return Conninfo(member.ask_verbatim("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo') AS login").text(0, "login"));
 }
 
+std::string source_of_follower(Session &superuser, const std::string &state_directory) {
+    const auto text_of_file = [&](const char *name) {
+        return superuser.ask_verbatim("SELECT pg_catalog.pg_read_file($1) AS text", {state_directory + name}).text(0, "text");
+    };
+    const Source source = parse_record<Source>(text_of_file(source_file)).value();
+    return login_with_password(source.login, source.hosts, parse_password_file(text_of_file(source_password_file))).text();
+}
+
 int run_invite(const LocalServer &server) {
+    if (const std::optional<Invitation> invitation = invitation_of_follower(server)) {
+        std::cout << to_text(*invitation) << "\n";
+        return exit_done;
+    }
     Session member(server.conninfo());
     const auto secret = ask_for_secret(member);
     if (!secret)
@@ -145,12 +161,21 @@ bool may_be_cut_off(const Invitation &invitation) {
 
 std::string to_text(const Invitation &invitation) {
     const std::string secret = replaced(replaced(invitation.secret, '\n', ','), ' ', '=') + std::string(invitation.has_tls ? tls_word : "");
-    return secret + std::string(role_word) + invitation.role + std::string(password_word) + invitation.password;
+    const std::string source = os::to_hex({reinterpret_cast<const unsigned char *>(invitation.source.data()), invitation.source.size()});
+    return secret + std::string(role_word) + invitation.role + std::string(password_word) + invitation.password +
+           (source.empty() ? "" : std::string(source_word) + source);
 }
 
 Invitation parse_invitation(const std::string &text) {
     try {
-        const std::string line = invitation_line(text);
+        std::string line = invitation_line(text);
+        std::optional<std::string> source = "";
+        if (const std::size_t at = line.rfind(source_word); at != std::string::npos) {
+            source = os::from_hex(os::trim_blanks(std::string_view(line).substr(at + source_word.size())));
+            if (!source || source->empty())
+                throw os::TextError("has a damaged value after \"source=\"");
+            line.resize(at);
+        }
         const std::size_t role = line.find(role_word), password = line.find(password_word);
         if (role == std::string::npos || password == std::string::npos || password < role)
             throw os::TextError("is incomplete, or was wrapped over several lines");
@@ -159,7 +184,7 @@ Invitation parse_invitation(const std::string &text) {
         if (!secret)
             throw os::TextError("has a damaged value after \"cluster=\" or \"secret=\"");
         const std::size_t begin = role + role_word.size();
-        return {text_of(*secret), line.substr(begin, password - begin), password_from(line.substr(password + password_word.size())), has_tls};
+        return {text_of(*secret), line.substr(begin, password - begin), password_from(line.substr(password + password_word.size())), has_tls, *source};
     } catch (const os::TextError &error) {
         throw Failure(std::string("invalid invitation: it ") + error.what(), invitation_hint);
     }
@@ -204,7 +229,8 @@ Invitation ask_for_invitation(const std::string &host, const std::string &port, 
     if (!secret || login.get("user").empty() || login.get("passfile").empty())
         throw Failure(member.server() + " cannot issue an invitation", "Connect as a superuser to a cluster that \"pg_hactl create\" has set up.");
     const Answer file = member.ask_verbatim("SELECT pg_catalog.pg_read_file($1) AS text", {login.get("passfile")});
-    return {text_of(*secret), login.get("user"), password_in(file.text(0, "text")), login.get("channel_binding") == "require"};
+    return {text_of(*secret), login.get("user"), password_in(file.text(0, "text")), login.get("channel_binding") == "require",
+            site_report(member) ? source_of_follower(member, parent_of(login.get("passfile"))) : ""};
 } catch (const Failure &failure) {
     if (!has_tls || !failure.hint().empty())
         throw;
@@ -222,6 +248,17 @@ Action invite_command(CommandLine &line) {
                        "4 invalid command line.",
     });
     return [directory = absolute_if_given(directory)] { return run_invite(find_local_server(directory)); };
+}
+
+std::optional<Invitation> invitation_of_follower(const LocalServer &server) {
+    const std::optional<Source> source = read_source(server.state_directory() + source_file);
+    if (!source)
+        return std::nullopt;
+    const PasswordFile members =
+        read_password_file(server.state_directory()).value_or(PasswordFile{members_role, {""}});
+    return Invitation{text_of(read_secret(server.secret_file())), members.role, members.passwords.front(),
+                      Conninfo(source->login_in_site).get("channel_binding") == "require",
+                      login_with_password(source->login, source->hosts, source_password(server)).text()};
 }
 
 } // namespace pg_ha::cli

@@ -5,6 +5,9 @@
 // typed in where nobody can see it.  So it stands in no list of processes, no log and no history.
 #pragma once
 
+#include "cli/host/local_server.hpp"
+
+#include <optional>
 #include <string>
 
 namespace pg_ha::cli {
@@ -15,6 +18,9 @@ struct Invitation {
     std::string secret; // text of the file
     std::string role, password;
     bool has_tls = false; // the members' login binds the channel, so a new member does so from its first connection
+
+    // Only of a following site: the connection string of its source, with the password.
+    std::string source{};
 };
 std::string to_text(const Invitation &invitation);    // one line without its end
 Invitation parse_invitation(const std::string &text); // as it was saved or pasted; throws Failure
@@ -27,5 +33,8 @@ Invitation get_invitation(const std::string &file, const std::string &host, cons
 
 // Logs in to a member as the superuser, with channel binding if that login `has_tls`.  Throws Failure.
 Invitation ask_for_invitation(const std::string &host, const std::string &port, const std::string &password, bool has_tls);
+
+// Nothing unless the server on this host is a follower.
+std::optional<Invitation> invitation_of_follower(const LocalServer &server);
 
 } // namespace pg_ha::cli

@@ -13,6 +13,8 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "cli/host/host_software.hpp"
+#include "cli/cluster/followers.hpp"
+#include "follow.hpp"
 #include "former_manager.hpp"
 #include "invitation.hpp"
 #include "member/replacement.hpp"
@@ -472,6 +474,13 @@ void start_member(const LocalServer &server, const JoinOptions &options) {
     set_up_router(steps, server, options);
 }
 
+void join_following_site(const LocalServer &server, const JoinOptions &options, const Invitation &invitation) {
+    if (!options.source.empty() || !options.rate.empty() || !options.mapping.empty() || !options.wal_directory.empty())
+        throw Failure("--source, --rate, --tablespace-mapping and --waldir are not supported for a following site",
+                      "For the WAL, make pg_wal of the empty server a symbolic link.");
+    run_follow(server, {options, Conninfo(invitation.source), invitation, options.member, false, options.restart, options.caller_starts});
+}
+
 // ---- the order of events for a new member ----
 
 void add_member(const LocalServer &server, const JoinOptions &options, const std::vector<MemberInfo> &members) {
@@ -487,6 +496,8 @@ void add_member(const LocalServer &server, const JoinOptions &options, const std
         join.refusals.add(failure);
         join.refusals.raise();
     }
+    if (!join.invitation.source.empty())
+        return join_following_site(server, options, join.invitation);
 
     bool has_clients = false; // it is a standby that runs
     FormerSlots slots;
@@ -539,21 +550,6 @@ void add_member(const LocalServer &server, const JoinOptions &options, const std
 
 // ---- the choice of the member to join through ----
 
-// A reinstalled host may find its own name in a command that was written for the first installation.
-Endpoint reachable_seed(const LocalServer &server, const JoinOptions &options) {
-    std::vector<Endpoint> seeds = options.seeds;
-    if (server.exists()) {
-        const auto port = number(overlay(options.settings, settings_of(server))("port").value_or("5432"));
-        std::erase_if(seeds, [port](const Endpoint &seed) { return seed.port == port && is_this_host(seed.host); });
-        if (seeds.empty())
-            throw Failure(address_text(options.seeds.front()) + " is this server, which cannot join itself",
-                          "Name another member of the cluster. Do not run \"pg_hactl create\" here if the cluster exists.");
-    }
-    const auto is_reachable = [&seeds](const Endpoint &seed) { return seeds.size() == 1 || why_unreachable(seed).empty(); };
-    const auto found = std::ranges::find_if(seeds, is_reachable);
-    return found == seeds.end() ? seeds.front() : *found;
-}
-
 // A member needs no invitation, so the file may be deleted, or a failed download may have emptied it.
 bool invites_to_other_cluster(const LocalServer &server, const JoinOptions &options) {
     try {
@@ -578,6 +574,10 @@ void attempt_unattended(const LocalServer &server, JoinOptions options) {
     if (is_member_at_boot(server, options))
         return start_member(server, options);
     options.own_invitation = invitation_for(options); // at each attempt, since a rotation may renew the file
+    if (!options.own_invitation->source.empty()) {
+        options.member = reachable_seed(server, options);
+        return join_following_site(server, options, *options.own_invitation);
+    }
     const FoundCluster found = find_invited_cluster(server, options, *options.own_invitation);
     options.member = found.primary;
     options.restart = true;
@@ -595,6 +595,21 @@ void join_unattended(const LocalServer &server, const JoinOptions &options) {
 }
 
 } // namespace
+
+// A reinstalled host may find its own name in a command that was written for the first installation.
+Endpoint reachable_seed(const LocalServer &server, const JoinOptions &options) {
+    std::vector<Endpoint> seeds = options.seeds;
+    if (server.exists()) {
+        const auto port = number(overlay(options.settings, settings_of(server))("port").value_or("5432"));
+        std::erase_if(seeds, [port](const Endpoint &seed) { return seed.port == port && is_this_host(seed.host); });
+        if (seeds.empty())
+            throw Failure(address_text(options.seeds.front()) + " is this server, which cannot join itself",
+                          "Name another member of the cluster. Do not run \"pg_hactl create\" here if the cluster exists.");
+    }
+    const auto is_reachable = [&seeds](const Endpoint &seed) { return seeds.size() == 1 || why_unreachable(seed).empty(); };
+    const auto found = std::ranges::find_if(seeds, is_reachable);
+    return found == seeds.end() ? seeds.front() : *found;
+}
 
 void check_join_in_place(const LocalServer &server, JoinOptions options, const Refusals &earlier,
                          const std::function<void(NewServer &, const HbaChange &)> &then) {
@@ -614,7 +629,11 @@ void check_join_in_place(const LocalServer &server, JoinOptions options, const R
 
 int run_join(const LocalServer &server, JoinOptions options) {
     check_privileges(server); // most other checks would fail for the same reason
-    if (options.unattended)   // no later attempt would pass it
+    if (follows(server) && os::exists(server.directory + "/standby.signal"))
+        return resume_following(server, {options});
+    if (has_unfinished_copy(server))
+        return run_follow(server, {options});
+    if (options.unattended) // no later attempt would pass it
         check_has_no_other_manager(server);
     if (!options.dry_run)
         undo_interrupted_set_aside(server.directory);

@@ -30,6 +30,9 @@ struct JoinOptions : SetupOptions, CopyOptions {
 };
 int run_join(const LocalServer &server, JoinOptions options); // throws Failure
 
+// The first of the seeds that is not this server, and is reachable. Throws Failure.
+Endpoint reachable_seed(const LocalServer &server, const JoinOptions &options);
+
 // For ha_join(): finds the primary, and runs the checks of a join that keeps the server's configuration files. Throws
 // Failure with these and the `earlier` refusals, or calls `then`.
 void check_join_in_place(const LocalServer &server, JoinOptions options, const Refusals &earlier,

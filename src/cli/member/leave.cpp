@@ -7,6 +7,7 @@
 // the libraries. Only the last data member becomes an ordinary server.
 #include "cli/backup/repository.hpp"
 #include "cli/cluster/command_lock.hpp"
+#include "cli/cluster/followers.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/cluster/unlogged_tables.hpp"
@@ -356,7 +357,7 @@ void check_can_leave(const LocalServer &server, bool has_state, bool local_only)
         if (!os::exists(server.secret_file()) && !os::exists(server.directory + "/" + echo_file_name))
             throw Failure(server.name() + " is not a member of a cluster",
                           "To unload pg_ha, remove it from shared_preload_libraries and restart the server.");
-        if (!local_only)
+        if (!local_only && !follows(server))
             throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
                           "Run \"pg_hactl leave --local-only\" here, and then \"pg_hactl remove\" on a member.");
     }
@@ -392,6 +393,7 @@ int run_leave(const LeaveOptions &options) {
     if (!server.exists() && !os::exists(state_directory))
         throw Failure(server.name() + " does not exist", "Name its data directory with -D.");
     check_can_leave(server, member.has_value(), options.local_only);
+    const bool was_follower = follows(server);
     std::vector<std::string> kept;
     if (member && member->is_only_data_member() && !options.local_only) {
         kept = dissolve_cluster(*member, options.consent);
@@ -408,7 +410,7 @@ int run_leave(const LeaveOptions &options) {
     kept.insert(kept.begin(), files.begin(), files.end());
     if (!server.unit().empty() && commands_for_boot(server).empty())
         kept.emplace_back("its start at boot, in /etc/systemd/system/multi-user.target.wants");
-    report_what_is_left(server, kept, options.local_only);
+    report_what_is_left(server, kept, options.local_only || was_follower);
     return exit_done;
 }
 

@@ -182,16 +182,20 @@ void remove_member_rules(const LocalServer &server) {
         replace_if_different(file, without_member_rules(os::read_for_edit(file)));
 }
 
-void remove_data_traces(const LocalServer &server) {
+void remove_slots(const LocalServer &server, const std::string &prefix) {
     // PostgreSQL does not start with half a slot, but removes one whose name ends with .tmp.
     const std::string slots = server.directory + "/pg_replslot/";
     for (const std::string &name : entries_if_any(slots))
-        if (name.starts_with("pg_ha_") && !name.ends_with(".tmp")) {
+        if (name.starts_with(prefix) && !name.ends_with(".tmp")) {
             const std::string slot = slots + name;
             os::remove_tree(slot + ".tmp");
             os::move(slot, slot + ".tmp");
             os::remove_tree(slot + ".tmp");
         }
+}
+
+void remove_data_traces(const LocalServer &server) {
+    remove_slots(server, "pg_ha_");
     for (const char *name : {echo_file_name, "pg_ha.members", "pg_ha.lock", watermark_path, site_settings_name})
         os::remove_tree(server.directory + "/" + name);
 }
@@ -205,7 +209,8 @@ void remove_member_state(const LocalServer &server) {
         const std::string stem = name.substr(0, name.find('.'));
         if (is_private ? name != "diverged" && name != "lost+found"
                        : stem == "state" || stem == "secret" || stem == "password" || stem == "self_signed" ||
-                             stem == "collations" || name == "router" || name == "backup" || name == "slots")
+                             stem == "collations" || stem == "source" || name == "router" || name == "backup" ||
+                             name == "slots")
             os::remove_tree(std::filesystem::path(directory) / name);
     }
     if (const std::string secret = server.secret_file(); secret.starts_with(server.directory + "/"))

@@ -24,6 +24,9 @@ void remove_library(const LocalServer &server);
 
 void remove_member_rules(const LocalServer &server);
 
+// The replication slots whose names begin with `prefix`. The server must be stopped.
+void remove_slots(const LocalServer &server, const std::string &prefix);
+
 // pg_ha's replication slots and its files in the data directory. The server must be stopped.
 void remove_data_traces(const LocalServer &server);
 

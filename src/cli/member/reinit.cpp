@@ -8,9 +8,11 @@
 //
 // Must never replace data that has acknowledged commits which the primary lacks (I13).
 #include "cli/cluster/command_lock.hpp"
+#include "cli/cluster/followers.hpp"
 #include "client/damage_mark.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
+#include "rejoin_helper.hpp"
 #include "cli/output/consent.hpp"
 #include "clone_target.hpp"
 #include "core/wal_safety.hpp"
@@ -95,15 +97,6 @@ bool is_under_way(const RejoinJournal &journal) {
     return journal.phase == RejoinPhase::requested || rejoin_unfinished(journal.phase);
 }
 
-void check_outcome(const HostMember &member) {
-    const RejoinJournal journal = read_rejoin_journal(member.state_directory);
-    if (journal.phase == RejoinPhase::done)
-        return;
-    throw Failure("the re-clone has failed: " + journal.text,
-                  std::string(rejoin_unfinished(journal.phase) ? "" : "The server has its old data. ") +
-                      "Fix the cause, and run the same command again.");
-}
-
 // The primary knows the progress.
 void await_in_place(const HostMember &member, ReachedPrimary &primary) {
     const auto begun = std::chrono::steady_clock::now();
@@ -128,7 +121,7 @@ void await_in_place(const HostMember &member, ReachedPrimary &primary) {
         return false;
     };
     if (poll_until(no_timeout, has_ended))
-        check_outcome(member);
+        check_rejoin_outcome(member.state_directory);
 }
 
 // False if the server does not accept the request, so that it has to be stopped.
@@ -172,20 +165,6 @@ RejoinJournal request_for(const HostMember &member, const ReachedPrimary &primar
     return journal;
 }
 
-void run_rejoin_helper(const HostMember &member) {
-    const os::Ran ran = os::run(
-        {program_directory() + "/pg_ha_rejoin", "--state-directory", member.state_directory}, os::Echo::off,
-        [](const std::string &line) {
-            std::cout << "  " << line << std::flush;
-            return os::Heard::a_line;
-        },
-        os::Family::group);
-    if (ran.status != rejoin_exit_done && ran.status != rejoin_exit_given_up)
-        throw Failure("pg_ha_rejoin has failed: " + os::last_lines(ran.output),
-                      "Fix the cause, and run the same command again.");
-    check_outcome(member);
-}
-
 CheckedHost check_host_for_reinit(const LocalServer &server) {
     CheckedHost host(
         server, Purpose::reinit,
@@ -216,7 +195,7 @@ void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) 
         const OwnWal own = check_own_wal(member, read_watermark(member.server.directory), history, primary.name);
         write_rejoin_journal(member.state_directory, request_for(member, primary, history.back().timeline, own));
     }
-    run_rejoin_helper(member);
+    run_rejoin_helper(member.state_directory);
 }
 
 // The member's evidence can grow until the server has stopped, so it is checked again.
@@ -343,6 +322,9 @@ int run_reinit(const LocalServer &server, const Consent &consent) {
     if (!has_clone_marker(server.directory))
         check_configuration_found(server, "Otherwise run SELECT ha_reinit() on the server. If the file is lost, stop "
                                           "the server, move its data directory away, and run the same command again.");
+    if (follows(server))
+        throw Failure(server.name() + " follows another site",
+                      "\"pg_hactl follow\" re-clones a follower that cannot stream.");
     const std::optional<HostMember> member = find_host_member(server);
     if (!member)
         throw Failure("there is no member's state in \"" + server.state_directory() + "\"",

@@ -398,9 +398,11 @@ Action rotate_command(CommandLine &line) {
                 "\"pg_hactl invite\", or - for standard input");
     line.flag("dry-run", options.dry_run, "only check the members, and show what would be done");
     line.parse({
-        .description = "pg_hactl rotate gives all members a new cluster secret and a new replication password,\n"
-                       "without downtime. Earlier invitations stop working. It is safe to run the command again,\n"
-                       "for example after an interruption.",
+        .description =
+            "pg_hactl rotate gives all members a new cluster secret and a new replication password, without\n"
+            "downtime. Earlier invitations stop working. It refuses while a member is down, unless\n"
+            "--without names that member. It is safe to run the command again, for example after an\n"
+            "interruption.",
         .usage = {"[--secret | --password] [--without NAME]... [--dry-run]", "--tls [--dry-run]", "--invitation FILE"},
         .exit_status = "0 success, 1 refused or not finished, 2 no primary, 3 a server is unreachable,\n"
                        "4 invalid command line.",

@@ -88,7 +88,8 @@ SetupArguments::SetupArguments(CommandLine &line, SetupOptions &setup)
                 "network from which members may connect, e.g. 10.0.0.0/16; can be repeated "
                 "(default: the networks of this host)");
     line.option("router-port", "PORT", router_port_,
-                "run pg_ha_router on this host, with PORT for writes and PORT+1 for reads; 0 removes it");
+                "run pg_ha_router on this host, with PORT for writes and PORT+1 for reads; needs Debian's package of "
+                "the router, and ssl=on; 0 removes it");
     line.flag("restart", setup.restart, "restart a server that holds data without a prompt");
     line.flag("dry-run", setup.dry_run, "only show what would be done");
 }

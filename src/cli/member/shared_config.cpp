@@ -140,10 +140,11 @@ void copy_configuration(const LocalServer &server) {
 }
 
 // An older extension has no cluster-wide configuration.
-bool is_alone_and_unconfigured(Session &member) {
+bool is_alone_and_unconfigured(Session &member, bool counts_as_alone) {
     const std::string schema = member.required_schema();
-    const auto found = member.try_ask("SELECT FROM " + schema + "ha_cluster WHERE members = 1 AND NOT EXISTS (" +
-                                      "SELECT FROM " + schema + "ha_config_history WHERE version > 0)");
+    const auto found =
+        member.try_ask("SELECT FROM " + schema + "ha_cluster WHERE " + (counts_as_alone ? "" : "members = 1 AND ") +
+                       "NOT EXISTS (" + "SELECT FROM " + schema + "ha_config_history WHERE version > 0)");
     return found && found->rows() == 1;
 }
 
@@ -171,11 +172,12 @@ bool can_share_rules(const LocalServer &server) {
            read_rules(server, content);
 }
 
-void share_configuration(const Steps &steps, const LocalServer &server) {
+void share_configuration(const Steps &steps, const LocalServer &server, bool is_promoted) {
     if (!has_configuration_outside(server))
         return;
     if (is_running(server))
-        if (Session session = superuser_session(server); is_member(session) && !is_alone_and_unconfigured(session))
+        if (Session session = superuser_session(server);
+            is_member(session) && !is_alone_and_unconfigured(session, is_promoted))
             return;
     steps.take("copy its settings and login rules into the cluster-wide configuration",
                [&server] { copy_configuration(server); });

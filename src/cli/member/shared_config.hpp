@@ -20,7 +20,8 @@ bool has_rules_for_other_hosts(const HbaRules &rules);
 bool can_share_rules(const LocalServer &server);
 
 // The server is a running member, except in a dry run. What the cluster refuses is left out, with a warning.
-void share_configuration(const Steps &steps, const LocalServer &server);
+// The former followers of a server that `is_promoted` may have joined already.
+void share_configuration(const Steps &steps, const LocalServer &server, bool is_promoted = false);
 
 // The SELECT and, from the second line on, the DO that share it, in one transaction with pg_catalog as the search path.
 // ha_invite() runs them in its own session, because pg_hactl may have no superuser's login there.

@@ -3,7 +3,7 @@
 
 #include "cli/backup/other_archiver.hpp"
 #include "cli/backup/repository.hpp"
-#include "cli/config/rule_match.hpp"
+#include "net/rule_match.hpp"
 #include "cli/host/client_certificates.hpp"
 #include "cli/host/config_text.hpp"
 #include "os/files.hpp"

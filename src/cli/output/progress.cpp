@@ -21,6 +21,8 @@ os::Heard ProgressDisplay::hear(const std::string &line) {
     const auto amount = os::parse_progress(line);
     if (!amount)
         return os::Heard::a_line;
+    if (amount->percent() == 100 && last_.percent() < 100) // a log would otherwise end with an earlier figure
+        shown_ = {};
     last_ = *amount;
     show();
     return os::Heard::progress;

@@ -17,7 +17,9 @@ Action restore_command(CommandLine &line) {
     ClusterRestoreOptions cluster;
     line.option("to", "TIME", time, R"(such as "2026-12-27 14:05", "yesterday 2pm", "10 minutes ago" or "latest")");
     line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
-    line.flag("json", options.json, "print the result as one JSON object");
+    line.flag("json", options.json,
+              "print the result as one JSON object; with --cluster, its outcome is checked, "
+              "done, done_earlier, refused or unfinished");
     line.section("To choose the source");
     line.option("timeline", "N", options.timeline, "follow timeline N (default: the cluster's at that time)");
     options.overrides.declare(line);

@@ -3,7 +3,7 @@
 // The lines of pg_hba.conf and the login that members get are never weaker than the site's own.
 #include "cli/command/command_line.hpp"
 #include "cli/command/refusals.hpp"
-#include "cli/config/rule_match.hpp"
+#include "net/rule_match.hpp"
 #include "cli/host/client_certificates.hpp"
 #include "cli/host/hba_rules.hpp"
 #include "cli/host/libraries.hpp"

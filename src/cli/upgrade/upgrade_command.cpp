@@ -105,9 +105,12 @@ Action upgrade_command(CommandLine &line) {
     line.flag("json", options.json, "print the result as one JSON object");
     declare_common(line, options);
     line.parse({
-        .description = "pg_hactl upgrade takes all members to a later major version of PostgreSQL. Run it on the\n"
-                       "primary's host. It checks everything while the cluster serves, and rolls back by itself if\n"
-                       "a step fails before clients are admitted. After an interruption, run the same command again.",
+        .description =
+            "pg_hactl upgrade takes all members to a later major version of PostgreSQL. Run it on the\n"
+            "primary's host. It checks everything while the cluster serves, and rolls back by itself if a\n"
+            "step fails before clients are admitted. After an interruption, run the same command again. A\n"
+            "--command must pass on its standard input, and should encrypt it, because it contains password\n"
+            "hashes.",
         .usage = {"--to MAJOR [--yes | --dry-run] [OPTION]...", "--rollback [--accept-data-loss] [OPTION]..."},
         .exit_status = upgrade_exit_status,
     });

@@ -176,8 +176,12 @@ void Relay::count_work() {
                 is_busy || core_.in_transaction()};
 }
 
+// The end of this session frees nothing that other sessions share.
 std::size_t Relay::memory_bytes() const {
-    return sizeof(Session) + core_.identity().parameters().size() + core_.conversation().memory_bytes() +
+    const Statements &statements = core_.conversation().state().statements;
+    const std::size_t of_others =
+        statements.bytes() + statements.unnamed().message().size() - statements.memory_bytes();
+    return sizeof(Session) + core_.identity().parameters().size() + core_.conversation().memory_bytes() - of_others +
            client_.backlog() + backlog_of(borrower_.link(0)) + backlog_of(borrower_.link(1));
 }
 

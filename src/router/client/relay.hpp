@@ -44,6 +44,7 @@ public:
 
     // Returns the server to which the cancel request must go, or null.
     ServerPointer cancel();
+    void cancel_for_server(); // sends that request itself
 
     // See Session.
     void end_between_transactions(const Error &error) {
@@ -87,7 +88,6 @@ private:
     }
     void advance();
     void abort(const BrokenInvariant &broken);
-    void cancel_for_server();
     void report_losses();
     void count_work();
 

@@ -44,31 +44,40 @@ std::string router_metrics(const Topology &topology, const Counters &counters, c
     }
     PrometheusText out;
     put_metric(out, "primary_known", "1 if a member takes writes.", {{"", topology.primary() ? 1 : 0}});
-    put_metric(out, "clients", "Open client connections.",
+    put_metric(out, "clients", "Open client connections, by port: write, read or split.",
                labelled("port", {{"write", clients.write}, {"read", clients.read}, {"split", clients.split}}));
     put_metric(out, "waiting_clients", "Clients that wait for a server.", {{"", clients.waiting}});
-    put_metric(out, "member_up", "1 if the member answers this router.", up);
-    put_metric(out, "member_sessions", "Sessions on the member.", sessions);
+    put_metric(out, "member_up", "1 for each member that answers this router.", up);
+    put_metric(out, "member_sessions", "Sessions, by member and port.", sessions);
     put_metric(out, "sessions_moved_total", "Sessions that continued on a new backend.",
                {{"", counters.sessions_moved}});
-    put_metric(out, "sessions_ended_total", "Sessions that could not continue.",
+    put_metric(out, "sessions_ended_total", "Sessions that could not continue, by reason.",
                labelled("reason", counters.sessions_ended));
-    put_metric(out, "lost_transactions_total", "Transactions that were lost with their backend.",
+    put_metric(out, "lost_transactions_total",
+               "Transactions that were lost with their backend, by outcome: "
+               "rolled_back or unknown.",
                labelled("outcome", counters.lost_transactions));
-    put_metric(out, "interrupted_requests_total", "Requests whose backend was lost before it answered.",
+    put_metric(out, "interrupted_requests_total",
+               "Requests whose backend was lost before it answered, by outcome: "
+               "committed, repeated, replayed or failed.",
                labelled("outcome", counters.interrupted_requests));
-    put_metric(out, "replays_total", "Open transactions that ran again on another backend.",
+    put_metric(out, "replays_total", "Open transactions that ran again on another backend, by outcome.",
                labelled("outcome", counters.replays));
-    put_metric(out, "unprotected_transactions_total", "Transactions that asked for replay, but could not have had one.",
+    put_metric(out, "unprotected_transactions_total",
+               "Transactions that asked for replay but could not have been "
+               "replayed, by reason.",
                labelled("reason", counters.unprotected_transactions));
-    put_metric(out, "split_transactions_total", "Transactions on the split port, by what a standby did with them.",
+    put_metric(out, "split_transactions_total",
+               "Transactions on the split port, by what the standby did. Unless the "
+               "label is answered, the primary ran them.",
                labelled("standby", counters.split_transactions));
     put_metric(out, "unnamed_statements_total", "Unnamed statements that clients have sent in the extended protocol.",
                {{"", counters.unnamed_statements}});
     put_metric(out, "plans_reused_total", "Unnamed statements for which a backend reused a plan.",
                {{"", counters.plans_reused}});
-    put_metric(out, "refused_total", "Clients that the router refused.", labelled("reason", counters.refused));
-    put_metric(out, "refused_logins_total", "Logins that the router or a server refused.",
+    put_metric(out, "refused_total", "Clients that the router refused, by reason.",
+               labelled("reason", counters.refused));
+    put_metric(out, "refused_logins_total", "Logins that the router or a server refused, by sqlstate.",
                labelled("sqlstate", counters.refused_logins));
     return out.take();
 }
@@ -103,10 +112,10 @@ std::string pool_metrics(const Pooling &pooling) {
             kept[labels_of(name) + label("reason", backend.reason_to_keep)]++;
     });
     PrometheusText out;
-    put_metric(out, "pool_backends", "Backends of the pool.", backends);
-    put_metric(out, "pool_kept_backends", "Backends that a client keeps between transactions.", kept);
+    put_metric(out, "pool_backends", "Backends of the pool, by member and state: active, idle or kept.", backends);
+    put_metric(out, "pool_kept_backends", "Backends that a client keeps between transactions, by reason.", kept);
     put_metric(out, "pool_waiting_clients", "Clients in the pool's queue.", waiting);
-    put_metric(out, "pool_longest_wait_seconds", "How long the first of them has waited.", longest);
+    put_metric(out, "pool_longest_wait_seconds", "How long the first client in the queue has waited.", longest);
     put_metric(out, "pool_wait_seconds_total", "The time that clients have spent in the queue.", waited);
     put_metric(out, "pool_transactions_total", "Transactions of the pool's clients.", transactions);
     return out.take();

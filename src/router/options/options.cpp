@@ -30,6 +30,7 @@ constexpr int port_max = 65535;
 constexpr int seconds_max = 3600;
 constexpr int pool_seconds_max = 7 * 24 * 3600;
 constexpr int backends_max = 100000;
+constexpr unsigned help_width = 100;
 
 struct GivenOptions : program::variables_map {
     std::map<std::string, std::string> places; // of those from the file
@@ -39,53 +40,88 @@ struct GivenOptions : program::variables_map {
     }
 };
 
-program::options_description known_options() {
-    const auto text = [](const char *name, const char *preset = "") {
-        return program::value<std::string>()->value_name(name)->default_value(preset);
-    };
-    program::options_description known("Options", 100);
+auto *text_value(const char *name, const char *preset = "") {
+    return program::value<std::string>()->value_name(name)->default_value(preset);
+}
+
+program::options_description login_options() {
+    program::options_description known("Logins and TLS", help_width);
     auto add = known.add_options();
-    add("config", text("FILE"), "a file with lines \"option = value\", which SIGHUP reads again");
-    add("hosts", text("HOST[:PORT],..."), "some or all members (required); the others are discovered");
-    add("listen", text("ADDRESS,...", "localhost"), "addresses to listen on, or *; all but loopback need --key-file");
-    add("port", text("PORT", "6432"), "the port that leads to the primary");
-    add("read-port", text("PORT"), "a read-only port that balances over the standbys");
-    add("split-port", text("PORT"), "a port that sends reads to a standby, and all else to the primary");
-    add("metrics-port", text("PORT"), "an HTTP port for /metrics and /health");
-    add("key-file", text("FILE"), "the router key, with which the servers see the clients' addresses");
-    add("ssl-cert-file", text("FILE"), "the certificate for clients; needs --key-file");
-    add("ssl-key-file", text("FILE"), "its private key");
-    add("sslmode", text("MODE", "prefer"), "TLS to the servers: disable, prefer, require, verify-ca or verify-full");
-    add("sslrootcert", text("FILE"), "the authorities for verify-ca and verify-full");
-    add("max-lag", text("MB", "16"), "reads avoid a standby that has more WAL to replay");
-    add("zone", text("NAME"), "reads prefer standbys with this pg_ha.zone");
+    add("key-file", text_value("FILE"),
+        "the router key, with which the servers see the clients' addresses; raises --sslmode to at least require");
+    add("ssl-cert-file", text_value("FILE"), "the certificate chain for clients; needs --key-file");
+    add("ssl-key-file", text_value("FILE"), "the private key of that certificate, without a passphrase");
+    add("sslmode", text_value("MODE", "prefer"),
+        "TLS to the servers: disable, prefer, require, verify-ca or verify-full");
+    add("sslrootcert", text_value("FILE"), "the CA certificates for verify-ca and verify-full");
+    add("keep-passwords", "keep passwords in memory, so that sessions without SCRAM can move");
+    return known;
+}
+
+program::options_description standby_options() {
+    program::options_description known("Reads on standbys", help_width);
+    auto add = known.add_options();
+    add("max-lag", text_value("MB", "16"), "reads avoid a standby that has more WAL than this to replay");
+    add("zone", text_value("NAME"), "reads prefer standbys with this pg_ha.zone");
     add("tag", program::value<std::vector<std::string>>()->value_name("NAME[=VALUE]"),
         "reads use only standbys with this tag; may be repeated");
     add("read-your-writes", "a transaction on the read port sees all earlier commits through this router");
-    add("split-consistency", text("SCOPE", "cluster"),
+    add("split-consistency", text_value("SCOPE", "cluster"),
         "cluster or router; router saves a round trip to the primary, but a read on the split port may miss commits "
         "made through other routers or directly");
-    add("keep-passwords", "keep passwords in memory, so that sessions without SCRAM can move");
-    add("wait-timeout", text("SECONDS", "10"), "how long a client waits for a server");
-    add("login-timeout", text("SECONDS", "60"), "how long a client may take to log in");
-    add("shutdown-timeout", text("SECONDS", "10"), "how long transactions may continue after SIGTERM");
-    add("max-connections", text("NUMBER", "10000"), "further clients are refused");
-    add("max-memory", text("MB"), "the limit of all memory; by default half of the host's");
-    add("pool-mode", text("MODE", "session"), "session, or transaction: clients share backends between transactions");
-    add("pool-size", text("NUMBER", "20"), "shared backends for each database and role, on each server");
+    return known;
+}
+
+program::options_description pool_options() {
+    program::options_description known("Pools", help_width);
+    auto add = known.add_options();
+    add("pool-mode", text_value("MODE", "session"), "with \"transaction\", clients share backends");
+    add("pool-size", text_value("NUMBER", "20"), "shared backends for each database and role, on each server");
     add("pool", program::value<std::vector<std::string>>()->value_name("DB/ROLE=SIZE"),
-        "another size, or \"session\"; * matches any name; may be repeated");
-    add("min-pool-size", text("NUMBER", "0"), "the number of backends that an idle pool keeps open");
-    add("reserve-pool-size", text("NUMBER", "0"), "further backends once a client has waited 5 s");
-    add("max-backends", text("NUMBER"), "of all pools, on each server; by default 90 % of what the server allows");
-    add("queue-timeout", text("SECONDS", "120"), "how long a client waits for a free backend");
-    add("backend-idle-timeout", text("SECONDS", "600"), "an idle pooled backend then closes; 0 means never");
-    add("backend-lifetime", text("SECONDS", "3600"), "an older pooled backend closes; 0 means never");
-    add("console-database", text("NAME", "pgbouncer"), "with pools, this name leads to the console; empty: none");
-    add("threads", text("NUMBER", "1"), "threads for sockets and TLS");
+        "another size for one pool, or \"session\" for no pooling; * matches any name; may be repeated");
+    add("min-pool-size", text_value("NUMBER", "0"), "the number of backends that an idle pool keeps open");
+    add("reserve-pool-size", text_value("NUMBER", "0"), "further backends once a client has waited 5 s");
+    add("max-backends", text_value("NUMBER"),
+        "the limit of all pools together on each server; by default 90 % of what the server allows");
+    add("queue-timeout", text_value("SECONDS", "120"), "how long a client waits for a free backend");
+    add("backend-idle-timeout", text_value("SECONDS", "600"), "an idle backend closes after this time; 0 means never");
+    add("backend-lifetime", text_value("SECONDS", "3600"), "a free backend closes at this age; 0 means never");
+    add("console-database", text_value("NAME", "pgbouncer"),
+        "the database name that leads to the console; an empty name turns the console off");
+    return known;
+}
+
+program::options_description limit_options() {
+    program::options_description known("Limits", help_width);
+    auto add = known.add_options();
+    add("wait-timeout", text_value("SECONDS", "10"),
+        "how long a session waits for a server, before it ends with SQLSTATE 57P03");
+    add("login-timeout", text_value("SECONDS", "60"), "how long a client may take to log in");
+    add("shutdown-timeout", text_value("SECONDS", "10"), "how long transactions may continue after SIGTERM");
+    add("max-connections", text_value("NUMBER", "10000"), "further clients are refused with SQLSTATE 53300");
+    add("max-memory", text_value("MB"),
+        "at this limit, the largest sessions end with SQLSTATE 53200; keep it well below any hard limit; by default "
+        "half of the host's memory, or 75 % of the cgroup's if that is less");
+    add("threads", text_value("NUMBER", "1"), "up to 64 threads for sockets and TLS");
+    return known;
+}
+
+// scripts/reference makes docs/reference/router.md from these texts.
+program::options_description known_options() {
+    program::options_description known("Options", help_width);
+    auto add = known.add_options();
+    add("config", text_value("FILE"), "a file with lines \"option = value\", which SIGHUP reads again");
+    add("hosts", text_value("HOST[:PORT],..."), "some or all members (required); the others are discovered");
+    add("listen", text_value("ADDRESS,...", "localhost"),
+        "addresses to listen on, or *; all but loopback need --key-file");
+    add("port", text_value("PORT", "6432"), "the write port, which leads to the primary");
+    add("read-port", text_value("PORT"), "a read-only port that balances over the standbys");
+    add("split-port", text_value("PORT"), "a port that sends reads to a standby, and all else to the primary");
+    add("metrics-port", text_value("PORT"), "an HTTP port for /metrics and /health");
     add("check", "check the options and certificates, and exit");
     add("help", "show this text");
     add("version", "show the version");
+    known.add(login_options()).add(standby_options()).add(pool_options()).add(limit_options());
     return known;
 }
 
@@ -355,8 +391,9 @@ std::optional<Options> parse_options(const std::vector<std::string> &arguments, 
     std::ostringstream out;
     if (given.count("help") > 0)
         out << "pg_ha_router gives applications one address for a pg_ha cluster.\n\n"
-            << "Usage: pg_ha_router --hosts HOST[:PORT],... [OPTION]...\n\n"
-            << known;
+            << "Usage: pg_ha_router --hosts HOST[:PORT],... [OPTION]...\n"
+            << "       pg_ha_router --config FILE\n\n"
+            << known << "\nExit status: 0 after a shutdown, 1 failure, 2 invalid option or file.\n";
     else if (given.count("version") > 0)
         out << "pg_ha_router (pg_ha) " << library_version << "\n";
     else if (!given["config"].defaulted())

@@ -90,6 +90,13 @@ void Statements::remove(std::string_view name) {
     named_.erase(found);
 }
 
+std::size_t Statements::memory_bytes() const {
+    std::size_t sum = unnamed_.message().size();
+    for (const auto &[name, statement] : named_)
+        sum += statement_overhead_bytes + (size_of(statement) - statement_overhead_bytes) / statement.owners();
+    return sum;
+}
+
 // More changes than statements would cost a backend more than all the statements.
 Version Statements::record_change(const std::string &name) {
     while (recent_changes_.size() > named_.size())

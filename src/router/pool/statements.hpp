@@ -41,6 +41,7 @@ public:
     // Of a shared statement's text and description. It is zero without the text.
     [[nodiscard]] const Digest &digest() const { return content().digest; }
 
+    [[nodiscard]] std::size_t owners() const { return std::max<std::size_t>(content_.use_count(), 1); }
     [[nodiscard]] std::string_view text() const;
     [[nodiscard]] std::string_view signature() const;
     [[nodiscard]] std::string_view contract() const;
@@ -82,6 +83,7 @@ public:
     [[nodiscard]] const ByName &named() const { return named_; }
     [[nodiscard]] const Statement &unnamed() const { return unnamed_; }
     [[nodiscard]] std::size_t bytes() const { return bytes_; }
+    [[nodiscard]] std::size_t memory_bytes() const; // with only this session's part of each shared statement
 
     // Few clients use the unnamed statement after the request that parsed it, and those get an error if it is missing.
     [[nodiscard]] bool can_be_restored() const { return !overflowed_ && lost_ == 0; }

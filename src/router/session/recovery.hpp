@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What becomes of a session, and of its unanswered requests, when it loses its backend. docs/router.md has these rules
-// as a table.
+// What becomes of a session, and of its unanswered requests, when it loses its backend.
 //
 // It must never send a request again that may have committed, and never report an error for one that has. Where the
 // outcome is unknown, it ends the session without a message. A session never outlives a lock that it or another session

@@ -69,6 +69,16 @@ TEST_F(StoredStatements, EqualOnesAreStoredOnceWhateverTheirNames) {
     EXPECT_EQ(own_.find("again")->text(), "SELECT");
 }
 
+TEST_F(StoredStatements, ASessionIsChargedOnlyItsPartOfASharedOne) {
+    const std::string contract(100'000, 'c');
+    Statements first, second;
+    add(first, "a", contract.c_str());
+    EXPECT_GT(first.memory_bytes(), contract.size());
+    add(second, "b", contract.c_str());
+    EXPECT_LT(first.memory_bytes(), contract.size() * 6 / 10);
+    EXPECT_GT(first.bytes(), contract.size());
+}
+
 TEST_F(StoredStatements, ADoubtLoadsThemAgain) {
     sent_for(own_);
     held_.note_doubt("a1");

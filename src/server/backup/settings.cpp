@@ -43,13 +43,16 @@ void define_interval(const char *name, const char *description, const char *zero
 } // namespace
 
 void define_settings() {
-    define_interval("pg_ha.backup_interval", "Sets the time between backups.", "0 disables scheduled backups.",
+    define_interval("pg_ha.backup_interval", "Sets the time between backups.",
+                    "0 disables scheduled backups. A failed backup is retried after a minute, and then at growing "
+                    "intervals.",
                     &interval_setting, day_s);
     define_interval("pg_ha.backup_full_interval", "Sets the time between full backups.",
                     "The backups in between are differential. 0 makes every backup a full one.", &full_interval_setting,
                     7 * day_s);
     define_interval("pg_ha.backup_verify_interval", "Sets the time between restore tests.",
-                    "0 disables scheduled restore tests.", &test_interval_setting, 7 * day_s);
+                    "A test runs on one standby, preferably a read replica. 0 disables scheduled restore tests.",
+                    &test_interval_setting, 7 * day_s);
     define_interval("pg_ha.backup_stall_timeout",
                     "Sets the time after which a scheduled backup or restore test that makes no progress is ended.",
                     "0 disables the timeout.", &stall_timeout_setting, hour_s);
@@ -64,8 +67,8 @@ void define_settings() {
                                "Empty means the parent of the data directory.", &test_directory_setting, "", PGC_SIGHUP,
                                GUC_SUPERUSER_ONLY, check_test_directory, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.backup_window", "Sets the hours in which a scheduled backup may start.",
-                               "They are in the server's time zone. Empty means any time.", &window_setting, "",
-                               PGC_SIGHUP, 0, check_window, nullptr, nullptr);
+                               "Write them like \"22:00-05:00\", in the server's time zone. Empty means any time.",
+                               &window_setting, "", PGC_SIGHUP, 0, check_window, nullptr, nullptr);
 }
 
 Policy current_policy() {

@@ -286,8 +286,8 @@ void define_settings() {
                             "0 turns the warming of its cache off.", &rate_kb, 64 * 1024, 0, INT_MAX, PGC_SIGHUP,
                             GUC_UNIT_KB, nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.warm_timeout", "Sets how long a switchover waits for the successor's cache.",
-                            nullptr, &switchover_timeout_s, 600, 0, 86400, PGC_USERSET, GUC_UNIT_S, nullptr, nullptr,
-                            nullptr);
+                            "It also continues after a quarter of statement_timeout, or after 15 s without progress.",
+                            &switchover_timeout_s, 600, 0, 86400, PGC_USERSET, GUC_UNIT_S, nullptr, nullptr, nullptr);
 }
 
 Warmth keep_warm() {
@@ -299,7 +299,7 @@ Warmth keep_warm() {
     if (child > 0 && waitpid(child, nullptr, WNOHANG) != 0)
         child = 0;
     const bool is_wanted = rate_kb > 0 && may_be_promoted();
-    const bool may_run = is_wanted && shared->gate.is_open();
+    const bool may_run = is_wanted && shared->gate.leads_to_member();
     if (child > 0 && (!may_run || started_with != std::pair(shared->gate.upstream_version(), rate_kb)))
         kill(child, SIGQUIT);
     else if (child > 0)

@@ -17,6 +17,7 @@ extern "C" {
 #include "libpq/crypt.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
+#include "replication/walsender.h"
 #include "utils/acl.h"
 #include "utils/inval.h"
 #include "utils/timestamp.h"
@@ -108,7 +109,7 @@ void prove_without_worker() {
 void note_password(const Port *port) { password_at_login = stored_password(port); }
 
 void admit_client(Port *port) {
-    if (began_after_proof())
+    if (began_after_proof() || (am_walsender && is_follower())) // the other followers stream with the source's role
         return;
     const Oid role = get_role_oid(port->user_name, true);
     if (OidIsValid(role) && is_member_of_role(role, ROLE_PG_MONITOR))

@@ -87,8 +87,9 @@ void define_setting() {
                                "pg_ha writes it to pg_ha.cluster.conf.", &loaded_stamp, "", PGC_SIGHUP,
                                GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_AUTO_FILE, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.own_settings", "Lists the settings for which a member may have its own value.",
-                               "Each entry is MEMBER:SETTING. Such a value is no drift.", &own_settings_list, "",
-                               PGC_SIGHUP, 0, check_own_settings, nullptr, nullptr);
+                               "Each entry names both, as in \"db3:work_mem\". Such a value is not reported as "
+                               "drift.",
+                               &own_settings_list, "", PGC_SIGHUP, 0, check_own_settings, nullptr, nullptr);
 }
 
 void request_state() { RequestAddinShmemSpace(MAXALIGN(sizeof(ConfigState))); }

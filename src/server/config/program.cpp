@@ -36,7 +36,7 @@ std::string first_socket_directory() {
 }
 
 // The server's own environment may name another server, and the child must reach this one.
-pid_t start_pg_hactl(const Arguments &words, const Streams &streams) {
+pid_t start_pg_hactl(const Arguments &words, const ChildStreams &streams) {
     const std::string socket = first_socket_directory();
     Launch launch = {.arguments = {installed_program("pg_hactl")},
                      .variables = {"PGHOST=" + (socket.empty() ? "localhost" : socket),
@@ -57,7 +57,7 @@ double seconds_after(std::uint64_t time_ns) { return static_cast<double>(boot_no
 
 } // namespace
 
-Program::Program(const Arguments &words, const Streams &streams)
+Program::Program(const Arguments &words, const ChildStreams &streams)
     : pid_(start_pg_hactl(words, streams)), meter_(pid_, DataDir), measured_ns_(boot_now_ns()),
       progressed_ns_(measured_ns_) {}
 

@@ -25,7 +25,7 @@ struct Ending {
 class Program {
 public:
     // Throws std::system_error.
-    explicit Program(const Arguments &words, const Streams &streams = {});
+    explicit Program(const Arguments &words, const ChildStreams &streams = {});
 
     // True if it has made no progress for that long. It has to be called regularly.
     bool hangs(double timeout_s);

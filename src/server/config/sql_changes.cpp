@@ -5,6 +5,7 @@
 #include "admission.hpp"
 #include "blocks.hpp"
 #include "member_files.hpp"
+#include "rule_effect.hpp"
 #include "rules.hpp"
 #include "shared/compat.hpp"
 #include "shared/refusal.hpp"
@@ -124,6 +125,8 @@ void replace_rules(std::string &rules, const Nullable &text, const std::string &
 struct RuleChange {
     std::string line, file;
     std::string &rules;
+
+    [[nodiscard]] bool is_hba() const { return file == "pg_hba.conf"; }
 };
 
 RuleChange rule_change_in(FunctionCallInfo fcinfo, Content &content) {
@@ -205,6 +208,8 @@ Datum ha_config_add_rule(PG_FUNCTION_ARGS) {
             throw Refusal("the rule has " + found, "", "Web pages and terminals add these. Type that part again.");
         const bool first = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
         replace_rules(change.rules, pg_ha::os::with_rules(change.rules, {change.line}, first), change.file);
+        if (change.is_hba())
+            check_added_rule(change.rules, change.line);
     });
 }
 
@@ -219,6 +224,8 @@ Datum ha_config_drop_rule(PG_FUNCTION_ARGS) {
                 "the cluster's part of " + change.file + " has no line " + in_quotes(change.line), "",
                 "The view ha_config_current has its lines. Remove a member's own line in that member's file.");
         replace_rules(change.rules, rest, change.file);
+        if (change.is_hba())
+            check_dropped_rule(change.rules, change.line);
     });
 }
 

@@ -288,7 +288,7 @@ constexpr Check checks[] = {
     {"pool_starvation_seconds", pool_starvation,
      "See ha_pooled_backends. List a library without session state in pg_ha.repeatable_libraries, or raise max_connections and --max-backends."},
     {"slots_at_risk", slots_at_risk,
-     "See ha_slots. Logical slots survive from PostgreSQL 17 on. To accept the risk, add slots_at_risk to pg_ha.ignored_checks."},
+     "See ha_slots. Logical slots survive from PostgreSQL 17 on. To accept their loss, add slots_at_risk to pg_ha.ignored_checks."},
     {"slots_lost", slots_lost,
      "Switch over to a standby that has a copy. Or create each slot again, and reload its consumer. Or run SELECT ha_forget_slot('NAME')."},
     {"no_restart_after_crash", no_restart_after_crash, nullptr},

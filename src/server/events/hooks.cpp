@@ -11,12 +11,18 @@
 // container, the orphan would be its own otherwise, and its end by a signal would restart every session.
 #include "hooks.hpp"
 
+#include "driver/following.hpp"
 #include "os/descriptor.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
 #include "shared/guc.hpp"
 #include "shared/shell.hpp"
+#include "shared/standing.hpp"
 #include "webhook.hpp"
+
+extern "C" {
+#include "utils/guc.h"
+}
 
 #include <algorithm>
 #include <csignal>
@@ -25,6 +31,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <span>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -234,6 +241,20 @@ long next_look_ms(const Receiver &to) {
     return due <= now ? 10 : static_cast<long>(std::min<uint64>((due - now) / ms + 1, idle_ms));
 }
 
+// A follower that joins its promoted site has the source's settings until it loads the version of its new primary.
+bool may_have_settings_of_source() {
+    static bool has_own = false;
+    static Snapshot cluster;
+    if (has_own || is_follower())
+        return false;
+    has_own = !has_state_entry(followers_file);
+    const double loaded = strtod(GetConfigOption("pg_ha.config_version", true, false), nullptr);
+    if (!has_own && read_snapshot(&cluster))
+        for (const MemberRow &member : std::span(cluster.members, cluster.member_count))
+            has_own = has_own || (member.is_primary && (member.self || member.resources[Resource::config_version] <= loaded));
+    return !has_own;
+}
+
 void tell(Receiver &to) {
     if (!to.begun)
         begin(to);
@@ -241,7 +262,8 @@ void tell(Receiver &to) {
     take_new(to);
     if ((*to.value)[0] == '\0')
         return forget(to);
-    start_next(to);
+    if (!has_duties_of_source() && !may_have_settings_of_source())
+        start_next(to);
     save(to);
 }
 

@@ -172,6 +172,9 @@ void ServerView::copy_cluster() {
     view_.successor = from.successor;
     view_.problems = os::lines_of(from.problems);
     view_.writable = from.writable;
+    view_.is_following = from.is_following;
+    view_.site_streams = from.site_streams;
+    view_.streams_from_source = from.streams_from_source;
     view_.failover_ms = from.failover_ms;
     view_.voters = static_cast<std::uint32_t>(from.voters);
     view_.write_quorum = static_cast<std::uint32_t>(from.write_quorum);

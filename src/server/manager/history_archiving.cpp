@@ -24,9 +24,11 @@
 #include "archive.hpp"
 #include "archive_question.hpp"
 #include "archive_status.hpp"
+#include "driver/following.hpp"
 #include "shared/entry.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
+#include "shared/standing.hpp"
 #include "shared/timeline_files.hpp"
 #include "stream/archive_hold.hpp"
 
@@ -315,6 +317,11 @@ long archive_histories() {
     if (!shared->fence.is_armed()) {
         release_wal_archiving();
         return idle_ms;
+    }
+    // The archive may still be that of the site's source, until pg_hactl promote has ended.
+    if (gap.primary == 0 && (is_follower() || has_state_entry(former_source_file))) {
+        hold_wal_archiving();
+        return slow_poll_ms;
     }
     const TimeLineID primary = GetWALInsertionTimeLine();
     if (gap.primary !=

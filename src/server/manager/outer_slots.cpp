@@ -14,6 +14,7 @@
 //
 // Must never drop or move a slot on a primary, a physical one that is in use, or one that somebody has made on a standby.  The
 // exception are copies that nobody renews any more: PostgreSQL lets nobody else drop them, and they would fill the disk.
+// Another is a copy with a gap, at a promotion.
 #include "outer_slots.hpp"
 
 #include "shared/backend.hpp"
@@ -101,7 +102,7 @@ OwnSlots slots_of_primary(const std::vector<UserSlot> &slots, const HeardSlots &
                           OuterSlotReport &report) {
     static OwnSlots before; // no standby can have a physical slot that no heartbeat has named yet
     OwnSlots own = {{.is_primary = true, .synchronizes = failover_slots_possible()}};
-    own.head.accepts_risk = std::ranges::count(check_names_in(guc_ignored_checks), "slots_at_risk") > 0;
+    const bool accepts_logical_loss = std::ranges::count(check_names_in(guc_ignored_checks), "slots_at_risk") > 0;
     if (Text problem; std::ranges::any_of(slots, &UserSlot::is_logical) && shared->slot_exchange.problem.read(&problem))
         report.alarm = problem;
     std::string at_risk, lost;
@@ -121,12 +122,13 @@ OwnSlots slots_of_primary(const std::vector<UserSlot> &slots, const HeardSlots &
         }
         if (!without.empty()) {
             add_name(at_risk, row.slot);
-            row.is_at_risk = !own.head.accepts_risk;
+            row.is_at_risk = !accepts_logical_loss || !slot.is_logical();
             own.head.at_risk_count += row.is_at_risk ? 1 : 0;
         }
         if (slot.is_lasting())
             own.rows.push_back(slot_note(slot.is_logical() ? SlotKind::logical : SlotKind::physical, slot.name(), slot.is_logical() ? 0 : raw(from)));
     }
+    own.head.accepts_risk = accepts_logical_loss && own.head.at_risk_count == 0;
     for (const std::string &name : remember_as_primary(slots, heard)) {
         add_name(lost, name);
         own.head.lost_count++;
@@ -244,6 +246,19 @@ bool deal_with_logical(const UserSlot &slot, const HeardSlots &heard, const Rete
 // The physical slots here that lack WAL which the primary's slot still keeps.
 SlotNames slots_with_gap;
 
+// Such a copy would pass for the slot, and its loss would go unreported.
+void drop_copies_with_gap(OuterSlotReport &report) {
+    for (const UserSlot &slot : user_slots()) {
+        if (!slots_with_gap.contains(slot.name()) || strcmp(NameStr(slot.data.plugin), carried_mark) != 0)
+            continue;
+        end_user(slot.user);
+        const std::string error = drop_slot(slot.name()), what = std::string("replication slot ") + slot.name();
+        report.events.push_back(error.empty() ? "drops " + what + ": this server lacks WAL that its consumer needs"
+                                              : "cannot drop " + what + ", which lacks WAL: " + error);
+    }
+    slots_with_gap.clear();
+}
+
 // A slot that the primary has lost stays where it is.
 void follow_primary(const HeardSlots &heard, const std::vector<UserSlot> &slots, const RetentionSight &sight,
                     OuterSlotReport &report) {
@@ -326,6 +341,8 @@ OuterSlotReport keep_outer_slots(const Snapshot &snapshot, const RetentionSight 
     OuterSlotReport report;
     const bool standby = RecoveryInProgress(), of_primary = pg_atomic_read_u32(&shared->slots_of_primary) != 0;
     static bool looked_before = false; // in this process: what comes later is not from a time as a primary
+    if (!standby && !slots_with_gap.empty())
+        drop_copies_with_gap(report);
     mark_outer_slots(standby, !standby || (of_primary && !looked_before));
     if (!std::exchange(looked_before, true) && standby && of_primary)
         find_former(user_slots());

@@ -256,7 +256,7 @@ void keep_catalog_rows(const Snapshot &snapshot) {
 // The archive, and replication slots that others have made.
 void keep_for_others(const Snapshot &snapshot, const RetentionSight &sight, RetentionDecision &decision,
                      std::string &alarm) {
-    if (!shared->fence.is_armed()) { // no member, or no more
+    if (!shared->fence.is_armed() || is_follower()) { // no member, or no more
         keep_nothing_for_archive();
         return;
     }

@@ -6,6 +6,7 @@
 // under another node name is an operator's mix-up: the server stays passive until it is resolved.
 #include "identity.hpp"
 #include "shared/backend.hpp"
+#include "driver/following_text.hpp"
 #include "machine.hpp"
 #include "net/addresses.hpp"
 #include "shared/timeline_files.hpp"
@@ -117,6 +118,8 @@ NetOptions make_net_options(const Credentials &credentials, const Settings &sett
     options.listen_addresses = split_list(guc_listen_addresses);
     options.port = static_cast<std::uint16_t>(guc_port);
     options.seeds = parse_peers(guc_peers, 7432).value_or(std::vector<Endpoint>{});
+    for (const Follower &follower : stored_followers(state_directory()))
+        options.seeds.push_back(follower.peer);
     std::erase(options.seeds, settings.peer); // the same list may be used on every server
     options.self = self;
     options.node_name = settings.node_name;

@@ -137,7 +137,7 @@ ReplayProgress measure_replay(const LocalState &local) {
 
 void renew_read_limit(const Snapshot &cluster, Instant now) {
     static ReadAge age(Instant{std::chrono::nanoseconds(pg_atomic_read_u64(&shared->reads_until_ns))}, now);
-    uint64 primary = 0, replayed = 0;
+    uint64 primary = cluster.source_lsn, replayed = 0;
     for (const MemberRow &row : std::span(cluster.members, cluster.member_count)) {
         // A standby that is partitioned only from the primary learns of it through the others.
         if (strcmp(row.role, "primary") == 0 && strcmp(row.liveness, "unreachable") != 0)

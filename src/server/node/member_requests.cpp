@@ -30,6 +30,8 @@ MemberReply answer_removal(Driver &driver, const std::string &decimal_id) {
 } // namespace
 
 MemberReply NodeWorker::answer_member_request(const MemberRequest &request) {
+    if (following_)
+        return following_->answer(request);
     if (driver() == nullptr || bootstrap_ != 0)
         return {ReplyStatus::refused, "it is not a member yet"};
     if (request.kind == RequestKind::remove_member)

@@ -11,6 +11,7 @@
 
 #include "driver/rejoin_journal.hpp"
 #include "os/descriptor.hpp"
+#include "os/files.hpp"
 #include "os/signals_blocked.hpp"
 #include "router_key_file.hpp"
 #include "shared/guc.hpp"
@@ -18,11 +19,14 @@
 #include "start/rejoin.hpp"
 #include "shared/member_addresses.hpp"
 #include "shared/standing.hpp"
+#include "shared/verification.hpp"
+#include "shared/wake_sources.hpp"
 
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
 }
 
 #include <cstdio>
@@ -82,6 +86,19 @@ std::string first_step() {
     return "run SELECT ha_bootstrap() on the first server, and ha_join() on each other one";
 }
 
+// `was_promoted` leaves what pg_hactl promote needs for the rest of its work.
+void end_following(bool was_promoted) {
+    const std::string directory = state_directory();
+    if (was_promoted)
+        os::move(directory + source_file, directory + former_source_file);
+    else
+        for (const char *name : {source_file, source_password_file, forced_file})
+            os::remove_tree(directory + name);
+    os::remove_tree(directory + promotion_file);
+    os::sync_directory(directory);
+    pg_atomic_write_u32(&shared->is_follower, 0);
+}
+
 void require_valid(const Settings &settings) {
     for (const SettingError &error : validate(settings))
         throw std::runtime_error(error.message + ": " + error.hint);
@@ -115,7 +132,7 @@ std::string NodeWorker::why_passive() const {
                secret_file() + "\": if the file is lost or this is a base backup, copy it from a member; the server then continues";
     if (found != Standing::member)
         return "no cluster yet: " + first_step();
-    if (!RecoveryInProgress() && read_state(state_directory(), echo_file_name).condition != StateCondition::valid)
+    if (!RecoveryInProgress() && !is_follower() && read_state(state_directory(), echo_file_name).condition != StateCondition::valid)
         return std::string("PostgreSQL is writable and has the secret of a cluster, but no valid state in \"") +
                state_directory() + "\": restart it, and it joins as a standby";
     return "";
@@ -133,6 +150,8 @@ void NodeWorker::try_to_start() {
     try {
         if (const std::string why = why_passive(); !why.empty())
             stay_passive(why);
+        else if (is_follower())
+            start_following();
         else
             start_membership();
     } catch (const CredentialError &error) {
@@ -145,6 +164,7 @@ void NodeWorker::try_to_start() {
 void NodeWorker::stay_passive(const std::string &why) {
     runtime_.close();
     membership_.reset();
+    following_.reset();
     if (why != passive_reason_ || bootstrap_)
         ereport(LOG, (errmsg("pg_ha: %s: %s", bootstrap_ ? "cannot bootstrap" : "not taking part in a cluster", why.c_str()),
                       bootstrap_ ? 0 : errhint("Run \"pg_hactl doctor\" on this host.")));
@@ -178,6 +198,8 @@ void NodeWorker::start_membership() {
         throw std::runtime_error(std::string("could not write the state file in \"") + state_directory() +
                                  "\", or " + echo_file_name + " in the data directory");
     note_machine();
+    if (!state.configuration.members.empty())
+        os::remove_tree(state_directory() + std::string(followers_file));
     m.control.close_gate();
     runtime_.open(make_net_options(m.credentials, m.settings, state.self));
     m.opened_as = state.self;
@@ -196,6 +218,51 @@ void NodeWorker::start_membership() {
         const Timeline timeline = m.control.sample().local.position.timeline;
         m.driver->handle(Bootstrap{m.credentials.secret.cluster, m.settings.system_identifier, timeline});
     }
+}
+
+// A promotion is complete once the state file has the cluster.
+void NodeWorker::start_following() {
+    const bool has_cluster = !read_state(state_directory()).state.configuration.members.empty();
+    if (has_cluster && os::exists(state_directory() + std::string(promotion_file))) {
+        end_following(true);
+        return start_membership();
+    }
+    following_ = std::make_unique<FollowerNode>(runtime_);
+    passive_reason_.clear();
+    follow();
+}
+
+void NodeWorker::follow() {
+    const FollowerNode::Outcome outcome = following_->work(runtime_.now());
+    if (outcome == FollowerNode::Outcome::continues) {
+        if (following_->take_changed())
+            write_status();
+        const std::string &wanted = following_->restart_reason();
+        const std::string why = pg_atomic_read_u32(&shared->replay_fell_short) != 0 ? replay_fell_short_text
+                                : wanted.empty()                                    ? why_replay_is_stuck()
+                                                                                    : wanted;
+        if (why.empty() || !restart_after_crash || postmaster_stops())
+            return;
+        ereport(LOG, (errmsg("pg_ha: restarting this follower in place: %s", why.c_str())));
+        restart_in_place();
+    }
+    following_.reset();
+    runtime_.close();
+    if (outcome == FollowerNode::Outcome::found_primary)
+        end_following(false);
+    start_membership();
+    if (outcome == FollowerNode::Outcome::promoted) {
+        Membership &m = *membership_;
+        const Timeline timeline = m.control.sample().local.position.timeline;
+        m.driver->handle(Bootstrap{m.credentials.secret.cluster, m.settings.system_identifier, timeline});
+        m.driver->wait_for_disk();
+        if (m.driver->durable().configuration.members.empty())
+            throw std::runtime_error("could not write the state file of the new cluster");
+        verification_done();
+        end_following(true);
+    }
+    ereport(LOG, (errmsg("pg_ha: this site has been promoted, and this server follows its source no more")));
+    write_status();
 }
 
 void NodeWorker::finish_bootstrap() {

@@ -22,6 +22,7 @@
 #include "shared/drain.hpp"
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
+#include "shared/standing.hpp"
 #include "shared/wal_files.hpp"
 #include "local_state.hpp"
 #include "process.hpp"
@@ -142,19 +143,28 @@ NodeWorker::NodeWorker(const WakeSources &sources)
 NetCallbacks NodeWorker::callbacks() {
     NetCallbacks calls;
     calls.received = [this](Message &&message) {
+        if (following_)
+            following_->hear(message);
         if (!driver())
+            return;
+        // Another member could be elected, and would then act as the source does. It repeats its request.
+        if (std::holds_alternative<JoinRequest>(message.body) && has_duties_of_source())
             return;
         if (std::holds_alternative<Resign>(message.body)) // after a clean stop its link stays for a while
             membership_->control.gate().link_changed(message.from, false);
         driver()->handle(Received{std::move(message)});
     };
     calls.link_up = [this](NodeId peer, const std::string &) {
+        if (following_)
+            following_->link_up(peer);
         if (!driver())
             return;
         membership_->control.gate().link_changed(peer, true);
         driver()->handle(LinkUp{peer});
     };
     calls.peer_gone = [this](NodeId peer) {
+        if (following_)
+            following_->peer_gone(peer);
         if (!driver())
             return;
         membership_->control.gate().link_changed(peer, false);
@@ -197,7 +207,7 @@ int NodeWorker::run() {
 }
 
 void NodeWorker::wait_once() {
-    Instant next = retry_due_;
+    Instant next = following_ ? following_->next_turn() : retry_due_;
     if (driver()) {
         next = std::min({driver()->next_deadline(), status_due_, membership_->control.next_poll()});
         if (!membership_->control.demotion().empty())
@@ -226,6 +236,8 @@ void NodeWorker::wait_once() {
 void NodeWorker::work() {
     if (take_reload_request())
         reload();
+    if (following_)
+        return follow();
     if (!driver()) {
         try_to_start();
         return;
@@ -365,6 +377,8 @@ void NodeWorker::write_status() {
         status_due_ = now + (caller_waits ? successor_poll : 2 * membership_->settings.heartbeat_interval);
     } else {
         fill_passive_snapshot(guc_node_name, GetSystemIdentifier(), passive_reason_, snapshot_.get());
+        if (following_)
+            following_->publish(snapshot_.get());
     }
     fill_recovery(snapshot_.get());
     renew_read_limit(*snapshot_, now);
@@ -376,6 +390,8 @@ void NodeWorker::write_status() {
 
 void NodeWorker::reload() {
     guarded([] { ProcessConfigFile(PGC_SIGHUP); });
+    if (following_)
+        following_->reload();
     if (!driver())
         return;
     Membership &m = *membership_;

@@ -9,6 +9,7 @@
 #include "configuration_files.hpp"
 #include "control.hpp"
 #include "desk.hpp"
+#include "following.hpp"
 #include "identity.hpp"
 #include "net/credential_keeper.hpp"
 #include "net/disk_thread.hpp"
@@ -99,6 +100,8 @@ private:
     void start_membership();
     void stay_passive(const std::string &why);
     void finish_bootstrap();
+    void start_following();
+    void follow();
 
     NetCallbacks callbacks();
     Driver *driver() { return membership_ && membership_->driver ? &*membership_->driver : nullptr; }
@@ -106,6 +109,7 @@ private:
     WakeSources sources_;
     Runtime runtime_;
     std::unique_ptr<Membership> membership_;
+    std::unique_ptr<FollowerNode> following_;
     std::unique_ptr<Snapshot> snapshot_;
     std::string passive_reason_;
     Instant status_due_{};

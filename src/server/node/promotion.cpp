@@ -96,7 +96,7 @@ void unblock_processes() {
 Promotion::Outcome Promotion::start(const Promote &order, const PrimaryLoss &loss, Instant now) {
     order_ = order;
     if (guc_promotion_command[0] == '\0')
-        return start_postgres(now);
+        return start_postgres(order_, now);
     command_.start(order.term, loss);
     return Outcome::pending;
 }
@@ -108,7 +108,7 @@ Promotion::Outcome Promotion::poll(Instant now) {
         return Outcome::failed;
     }
     if (answer == PromotionCommand::Answer::yes)
-        return start_postgres(now);
+        return start_postgres(order_, now);
     return running_ ? poll_postgres(now) : Outcome::pending;
 }
 
@@ -118,7 +118,8 @@ Instant Promotion::next_poll(Instant now) const {
     return command_.pending() ? now + command_poll : never;
 }
 
-Promotion::Outcome Promotion::start_postgres(Instant now) {
+Promotion::Outcome Promotion::start_postgres(const Promote &order, Instant now) {
+    order_ = order;
     running_ = true;
     triggered_ = archive_asked_ = false;
     progress_at_ = active_at_ = now;

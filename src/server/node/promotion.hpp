@@ -20,6 +20,8 @@ public:
                          failed };
     // `loss` is passed to the command.
     Outcome start(const Promote &order, const PrimaryLoss &loss, Instant now);
+    // The same without the command.
+    Outcome start_postgres(const Promote &order, Instant now);
     Outcome poll(Instant now);
     Instant next_poll(Instant now) const;
     // Has no effect once PostgreSQL was asked to leave recovery.
@@ -28,7 +30,6 @@ public:
     const PromotionFailed &failure() const { return failure_; }
 
 private:
-    Outcome start_postgres(Instant now);
     Outcome poll_postgres(Instant now);
     Outcome end(Outcome outcome);
     Outcome fail(std::string why);

@@ -6,6 +6,7 @@
 #include "os/descriptor.hpp"
 
 #include "node_worker.hpp"
+#include "rejoin_request.hpp"
 #include "rejoin_turn.hpp"
 #include "shared/backend.hpp"
 #include "shared/control_file.hpp"
@@ -57,7 +58,8 @@ std::string conninfo_of(const Endpoint &postgres) {
     return std::string(guc_replication_conninfo) + " host=" + hosts + " port=" + std::to_string(postgres.port);
 }
 
-// When the next attempt may be made: right away, or some time after one that was given up by this server.
+} // namespace
+
 Duration rejoin_pause(bool clone, Term term) {
     const RejoinJournal last = read_rejoin_journal(state_directory());
     if (last.postmaster_started != PgStartTime)
@@ -73,10 +75,7 @@ Duration rejoin_pause(bool clone, Term term) {
     return gone < seconds{0} ? Duration{0} : std::max(seconds{0}, pause - gone); // somebody has set the clock back
 }
 
-// Writes the request for this postmaster; with restart_after_crash off for the next one.
-// clone: why rewinding is no use; empty: it may be.  stale_copy: the last re-clone never caught up.
-void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, NodeId self,
-                    const std::string &clone, bool stale_copy, bool by_operator = false) {
+RejoinJournal new_rejoin_journal(const Rejoin &rejoin, const std::string &clone) {
     const RejoinJournal last = read_rejoin_journal(state_directory());
     RejoinJournal journal;
     journal.phase = RejoinPhase::requested;
@@ -87,22 +86,13 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     journal.program_directory = parent_of(my_exec_path);
     journal.system_identifier = GetSystemIdentifier();
     journal.clone = clone;
-    // A re-clone clears data_damaged, so an incremental copy must not carry the damaged pages over.
-    journal.by_operator = by_operator || reported_damage() != nullptr;
-    journal.self = self;
     journal.primary = rejoin.primary_name;
-    journal.conninfo = conninfo_of(rejoin.postgres);
-    for (const Member &member : configuration.members)
-        if (member.kind == MemberKind::data && member.id != self)
-            journal.candidates[member.name] = conninfo_of(member.postgres);
     journal.term = rejoin.term;
     journal.timeline = rejoin.timeline;
     journal.own = rejoin.own;
     journal.fork = rejoin.fork;
     journal.numbers_shared = rejoin.numbers_shared;
     journal.failures = last.phase == RejoinPhase::given_up ? last.failures : 0;
-    if (stale_copy)
-        journal.failures = last.failures + 1;
     journal.began_at = journal.at = std::time(nullptr);
     for (const char *name : recovery_parameter_names)
         journal.parameters[name] = setting(name);
@@ -110,6 +100,24 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     const std::string helper = journal.program_directory + "/pg_ha_rejoin";
     if (access(helper.c_str(), X_OK) != 0)
         throw std::runtime_error("the program \"" + helper + "\" is missing: install the pg_ha package, or run make install");
+    return journal;
+}
+
+namespace {
+
+// stale_copy: the last re-clone never caught up.
+void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, NodeId self,
+                    const std::string &clone, bool stale_copy, bool by_operator = false) {
+    RejoinJournal journal = new_rejoin_journal(rejoin, clone);
+    // A re-clone clears data_damaged, so an incremental copy must not carry the damaged pages over.
+    journal.by_operator = by_operator || reported_damage() != nullptr;
+    journal.self = self;
+    journal.conninfo = conninfo_of(rejoin.postgres);
+    for (const Member &member : configuration.members)
+        if (member.kind == MemberKind::data && member.id != self)
+            journal.candidates[member.name] = conninfo_of(member.postgres);
+    if (stale_copy)
+        journal.failures = read_rejoin_journal(state_directory()).failures + 1;
     write_rejoin_journal(state_directory(), journal);
 }
 

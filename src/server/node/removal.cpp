@@ -20,7 +20,8 @@ int removal_timeout_s = 0;
 void define_removal_timeout() {
     DefineCustomIntVariable("pg_ha.removal_timeout",
                             "Sets how long a member may be unreachable before the primary removes it.",
-                            "A voter is removed only when a replacement has caught up. 0 disables these removals.",
+                            "A voter is removed only when a replacement has caught up. 0 disables these removals. "
+                            "The primary's value applies.",
                             &removal_timeout_s, 0, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
 }
 

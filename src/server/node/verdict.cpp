@@ -8,6 +8,8 @@
 #include "shared/backup_state.hpp"
 #include "shared/config_state.hpp"
 #include "shared/health.hpp"
+#include "shared/read_limit.hpp"
+#include "shared/standing.hpp"
 #include "shared/workers.hpp"
 
 extern "C" {
@@ -44,6 +46,8 @@ Phrases problems_of(const MemberStatus &member, const MemberRow &row, const Outs
     if (row.is_stalled)
         problems.push_back("has received no WAL for " + std::to_string(member.stalled_for / std::chrono::seconds(1)) +
                            " s");
+    if (row.streaming && !row.is_stalled && said.troubles.refuses_reads)
+        problems.emplace_back("takes no reads: its WAL replay is behind by more than pg_ha.max_read_age");
     if (row.is_primary && !said.troubles.of_writes.empty())
         problems.push_back("accepts no writes: " + said.troubles.of_writes);
     if (row.is_primary && said.troubles.is_read_only && !said.troubles.accepts_read_only)
@@ -72,6 +76,15 @@ Phrases why_no_primary(const Snapshot &cluster, const MemberRow *primary) {
     return reasons;
 }
 
+// Each standby is too old for a moment after its start.
+bool keeps_refusing_reads() {
+    constexpr uint64 grace_ns = UINT64CONST(5000000000);
+    static uint64 current_ns = boot_now_ns();
+    if (!is_too_old_for_reads())
+        current_ns = boot_now_ns();
+    return boot_now_ns() - current_ns > grace_ns;
+}
+
 template <std::size_t size> void put_joined(char (&to)[size], const Phrases &phrases, const char *separator) {
     strlcpy(to, shortened(os::join(phrases, separator), size - 1).c_str(), size);
 }
@@ -89,6 +102,7 @@ Troubles own_troubles() {
     troubles.is_read_only = is_primary && DefaultXactReadOnly;
     troubles.accepts_read_only =
         std::ranges::contains(check_names_in(guc_ignored_checks), "default_transaction_read_only");
+    troubles.refuses_reads = keeps_refusing_reads();
     if (missing_workers().count > 0)
         warnings.push_back(std::string("max_worker_processes leaves no slot for ") + missing_workers().names);
     if (HealthTable table; read_health(&table))
@@ -122,6 +136,9 @@ void fill_health(const Status &status, Snapshot *out) {
     const bool has_primary = of_cluster.empty();
     if (!out->failover_possible)
         of_cluster.push_back(std::string("a failover is not possible: ") + out->failover_reason);
+    if (static bool is_held = true; is_held && (is_held = has_duties_of_source())) // it never begins again
+        of_cluster.emplace_back("hooks, other extensions' workers and joins wait until \"pg_hactl promote\" has run "
+                                "to its end");
 
     const auto confirming = std::count_if(out->members, out->members + out->member_count, [](const MemberRow &row) {
         return !row.is_primary && row.streaming && !row.is_stalled && row.has_liveness("alive");

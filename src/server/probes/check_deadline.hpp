@@ -13,10 +13,13 @@
 
 namespace pg_ha {
 
-// Follows one run of a check's worker.
+// Follows one run of a check's worker, or one attempt of a trial's child.
 class CheckProgress {
 public:
-    // Call it at each step of the manager worker. `state` is absent if the worker has no process yet.
+    // The readiness checks may begin 10 s after a fault, which is then still reported within 15 s.
+    Duration stall_timeout = std::chrono::seconds(3);
+
+    // Call it at least once a second. `state` is absent if the worker has no process yet.
     bool hangs(const std::optional<ProcessState> &state, bool waits_for_catalog, Instant now) {
         const Duration elapsed = looked_ == never ? Duration{0} : std::min(now - looked_, longest_step);
         const bool is_stuck = state && state->activity == Activity::blocked && state->switches == switches_;
@@ -28,9 +31,6 @@ public:
     }
 
 private:
-    // The readiness checks may begin 10 s after a fault, which is then still reported within 15 s.
-    static constexpr Duration stall_timeout = std::chrono::seconds(3);
-
     // A round of the readiness checks may wait 32 s for logins and a trial start, which have their own timeouts.
     static constexpr Duration run_timeout = std::chrono::seconds(45);
 

@@ -24,6 +24,16 @@ constexpr Duration weak_commit_memory = std::chrono::minutes(1);
 
 bool may_become_primary() { return guc_voter && guc_failover_priority > 0; }
 
+// Read replicas that could be a cluster of their own are a second site, which "pg_hactl site" would promote.
+bool is_at_second_site(const Status &status) {
+    const auto replicas =
+        std::ranges::count_if(status.members, [](const MemberStatus &row) { return row.report.reads_only; });
+    const bool has_witness = std::ranges::any_of(
+        status.members, [](const MemberStatus &row) { return row.member.kind == MemberKind::witness; });
+    return !guc_voter && guc_failover_priority > 0 && recovery_min_apply_delay == 0 &&
+           replicas >= (has_witness ? 2 : 3);
+}
+
 bool commits_are_weak_by_default() {
     return synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH && !guc_require_synchronous_commit;
 }
@@ -72,7 +82,7 @@ void ReadinessWatch::update(const Status &status, Instant now) {
     pg_atomic_write_u32(&shared->weak_commits, is_standby
                                                    ? outside_board().said_by(status.primary).readiness.weak_commits
                                                    : for_peers_.weak_commits);
-    if (report_.round != 0 && may_become_primary()) {
+    if (report_.round != 0 && (may_become_primary() || is_at_second_site(status))) {
         count_refusals(status);
         if (is_standby)
             compare_with_primary(status);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "schema_trial.hpp"
 
+#include "check_deadline.hpp"
 #include "core/fitness.hpp"
 #include "core/short_text.hpp"
 #include "os/strings.hpp"
@@ -39,12 +40,13 @@ extern char *get_collation_actual_version(char collprovider, const char *collcol
 #include <sys/wait.h>
 #include <system_error>
 #include <unistd.h>
+#include <utility>
 
 namespace pg_ha {
 
 namespace {
 
-constexpr uint64 attempt_timeout_ns = UINT64CONST(5000000000);
+constexpr Duration attempt_stall_timeout = std::chrono::seconds(5);
 constexpr long trial_poll_ms = 50;
 constexpr long trial_growth_max_kb = 16L * 1024;
 
@@ -250,16 +252,17 @@ void exit_if_database_is_wanted() {
     LockRelease(&tag, RowExclusiveLock, true);
 }
 
-// Returns false if it had to kill the child.
+// Returns false if it had to kill the child. On a busy host, a child that only waits for a CPU must not count as hung.
 bool wait_for_trial_child(pid_t child, const TrialProgress &progress) {
-    std::size_t line = progress.next;
-    uint64 deadline = boot_now_ns() + attempt_timeout_ns;
+    std::size_t line = SIZE_MAX;
+    CheckProgress attempt;
     bool is_killed = false;
     while (waitpid(child, nullptr, WNOHANG) == 0) {
-        if (line != progress.next)
-            deadline = boot_now_ns() + attempt_timeout_ns;
-        line = progress.next;
-        if (boot_now_ns() > deadline)
+        if (const std::size_t next = progress.next; std::exchange(line, next) != next) {
+            attempt = {};
+            attempt.stall_timeout = attempt_stall_timeout;
+        }
+        if (attempt.hangs(read_process_state(child), false, Instant{std::chrono::nanoseconds(boot_now_ns())}))
             is_killed = kill(child, SIGKILL) == 0;
         guarded([] {
             sleep_on_latch(trial_poll_ms);

@@ -81,6 +81,12 @@ ResolvedHost resolve_host(const Endpoint &endpoint) {
     return host;
 }
 
+bool refuses_connection(const SocketAddress &address, std::chrono::milliseconds timeout) {
+    const Fd fd(open_tcp_socket(address));
+    const int error = begin_connect(fd.get(), address);
+    return (error != 0 ? error : finish_connect(fd.get(), timeout)) == ECONNREFUSED;
+}
+
 std::optional<bool> answers_handshake(const SocketAddress &address, std::chrono::milliseconds timeout) {
     const Fd fd(open_tcp_socket(address));
     const int off = 0;

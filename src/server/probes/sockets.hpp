@@ -30,6 +30,9 @@ ResolvedHost resolve_host(const Endpoint &endpoint);
 // The handshake is not completed, as in HAProxy's TCP checks. So the server forks no backend and logs nothing.
 std::optional<bool> answers_handshake(const SocketAddress &address, std::chrono::milliseconds timeout);
 
+// Whether the address's host says that no program listens there.
+bool refuses_connection(const SocketAddress &address, std::chrono::milliseconds timeout);
+
 // A connection to a postmaster on this host, which is closed for writing at once. A backend that reads EOF instead of
 // a startup packet exits without a message, at any number of connections. EOF in return proves that it ran.
 class EmptyConnection {

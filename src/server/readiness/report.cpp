@@ -56,7 +56,9 @@ void define_setting() {
     static bool unused;
     DefineCustomBoolVariable(damage_setting, "Shows whether this server has damaged data.", nullptr, &unused, false,
                              PGC_INTERNAL, GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE, nullptr, nullptr, show_damage);
-    DefineCustomStringVariable("pg_ha.ignored_checks", "Lists defects and differences that are not reported.", nullptr,
+    DefineCustomStringVariable("pg_ha.ignored_checks", "Lists the checks that this member ignores.",
+                               "Give codes of defects, such as weak_commits, or the names of settings and files that "
+                               "may differ from the primary's.",
                                &guc_ignored_checks, "", PGC_SIGHUP, GUC_LIST_INPUT, check_ignored_checks, nullptr,
                                nullptr);
 }

@@ -125,7 +125,7 @@ long schedule_checks() {
     static TimestampTz reloaded_at = 0;
     static int failures = 0;
     static CheckProgress progress;
-    if (!shared->fence.is_armed())
+    if (!shared->fence.is_armed() || is_follower())
         return scheduler_tick_ms;
     if (collect_worker(&handle)) {
         const ReadinessReport report = newest_report();

@@ -104,11 +104,23 @@ void start_uploads(const char *file) {
     }
 }
 
+bool is_command_of_setup() {
+    return is_repository_id(guc_backup_repository) && XLogArchiveCommand == archive_command_for(guc_backup_repository);
+}
+
+const std::string &command_for_single_file() {
+    static std::string command;
+    command = XLogArchiveCommand;
+    if (is_command_of_setup())
+        for (const std::string &option :
+             upload_timeouts(os::read_text(repository_path(state_directory(), guc_backup_repository))))
+            command.append(" ").append(option);
+    return command;
+}
+
 // Returns true if an upload has stored the file. That one upload may finish in any case, like archive_command.
 bool await_upload(const char *file) {
-    const bool is_parallel = IsXLogFileName(file) && is_repository_id(guc_backup_repository) &&
-                             XLogArchiveCommand == archive_command_for(guc_backup_repository);
-    if (!is_parallel || single_files_left > 0)
+    if (!IsXLogFileName(file) || !is_command_of_setup() || single_files_left > 0)
         return false;
     if (uploads.empty() || uploads.begin()->first != file || uploads_repository != guc_backup_repository)
         end_uploads();
@@ -140,7 +152,10 @@ template <class... State> bool archive_file(State... state, const char *file, co
     if (is_stored)
         return true;
     end_uploads();
+    char *const command = XLogArchiveCommand;
+    (void)run_cpp([] { XLogArchiveCommand = const_cast<char *>(command_for_single_file().c_str()); });
     is_stored = run_archive_command(state..., file, path);
+    XLogArchiveCommand = command;
     single_files_left = is_stored ? std::max(single_files_left - 1, 0) : single_files_after_failure;
     return is_stored;
 }

@@ -118,8 +118,8 @@ void attach_sequences(const Attachment &attach) {
 
 // Outside a transaction, the only locks left are session-level advisory locks.
 void report_locks(bool idle) {
-    idle ? set_pin(Pin::advisory_locks, holds_heavyweight_locks()) : check_transaction_locks();
     note_answered_locks(idle);
+    idle ? set_pin(Pin::advisory_locks, holds_heavyweight_locks()) : check_transaction_locks();
 }
 
 bool runs_backup() { return get_backup_status() != SESSION_BACKUP_NONE; }

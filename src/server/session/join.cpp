@@ -43,6 +43,7 @@ extern "C" {
 
 PG_FUNCTION_INFO_V1(ha_invite);
 PG_FUNCTION_INFO_V1(ha_join);
+PG_FUNCTION_INFO_V1(ha_follow);
 PG_FUNCTION_INFO_V1(ha_set_replication_tls);
 }
 
@@ -264,6 +265,24 @@ void require_may_join() {
     require_restart_in_place();
 }
 
+// The server restarts for the copy when the transaction commits. Returns the output of pg_hactl.
+char *request_copy(const char *action, const char *command, const char *hosts, const char *secret) {
+    MemoryContext caller = CurrentMemoryContext;
+    SPI_connect();
+    execute("CHECKPOINT"); // removes the files of dropped tables
+    join_call = JoinCall::called;
+    join_subtransaction = GetCurrentSubTransactionId();
+    const char *output = run_prepare(
+        action, command,
+        {"--hosts", hosts, "--node-name", guc_node_name, "--advertise-address", palloced_result(advertised_host),
+         "--extension-files", first_value(extension_files_query), "--user-object", first_value(user_object_query)},
+        secret);
+    char *result = MemoryContextStrdup(caller, output);
+    SPI_finish();
+    prepare_restart_in_place();
+    return result;
+}
+
 } // namespace
 
 // PostgreSQL only logs a warning at its start, and other errors would ask for a line that the user sees in the file.
@@ -282,7 +301,7 @@ void require_known_settings(const char *action) {
 void hint_at_extension(ErrorData *message) {
     if (message->sqlerrcode != ERRCODE_UNDEFINED_FUNCTION || message->message == nullptr)
         return;
-    for (const char *call : {"ha_bootstrap()", "ha_invite()", "ha_join(unknown)", "ha_status()"})
+    for (const char *call : {"ha_bootstrap()", "ha_invite()", "ha_join(unknown)", "ha_follow(unknown)", "ha_status()"})
         if (strstr(message->message, call) != nullptr)
             message->hint = pstrdup("If this database lacks the extension, run CREATE EXTENSION pg_ha; otherwise add "
                                     "the extension's schema to the function's name.");
@@ -382,20 +401,24 @@ Datum ha_join(PG_FUNCTION_ARGS) {
     require_may_join();
 
     const char *hosts = PG_ARGISNULL(1) ? palloced_result(peer_hosts) : text_to_cstring(PG_GETARG_TEXT_PP(1));
-    SPI_connect();
-    execute("CHECKPOINT"); // removes the files of dropped tables
-    join_call = JoinCall::called;
-    join_subtransaction = GetCurrentSubTransactionId();
-    const char *warnings = run_prepare(
-        "join the cluster", "join",
-        {"--hosts", hosts, "--node-name", guc_node_name, "--advertise-address", palloced_result(advertised_host),
-         "--extension-files", first_value(extension_files_query), "--user-object", first_value(user_object_query)},
-        invitation);
-    if (warnings[0] != '\0')
+    if (const char *warnings = request_copy("join the cluster", "join", hosts, invitation); warnings[0] != '\0')
         ereport(NOTICE, (errmsg_internal("%s", warnings)));
-    SPI_finish();
-    prepare_restart_in_place();
     ereport(NOTICE, (errmsg("this server accepts no connections until it has copied the primary's data"),
                      errhint("On the primary, pg_stat_progress_basebackup shows the progress, and then ha_status().")));
     PG_RETURN_TEXT_P(cstring_to_text(psprintf("this server (%s) restarts to join the cluster", guc_node_name)));
+}
+
+Datum ha_follow(PG_FUNCTION_ARGS) {
+    using namespace pg_ha;
+    mask_invitation_in_statement();
+    begin_setup_call();
+    require_may_join();
+    char *output = request_copy("follow the source", "follow", "-", text_to_cstring(PG_GETARG_TEXT_PP(0)));
+    char *invitation = strrchr(output, '\n');
+    if (invitation != nullptr)
+        ereport(NOTICE, (errmsg_internal("%.*s", static_cast<int>(invitation - output), output)));
+    ereport(NOTICE, (errmsg("this server restarts, and accepts no connections until it has copied the source's data"),
+                     errhint("Its log shows the progress. Then pass the result to ha_join() on each other server of "
+                             "this site.")));
+    PG_RETURN_TEXT_P(cstring_to_text(invitation != nullptr ? invitation + 1 : output));
 }

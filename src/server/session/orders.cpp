@@ -105,6 +105,9 @@ const MemberRow *member_called(const Snapshot *snapshot, const char *name) {
 
 const Snapshot *require_membership() {
     require_library();
+    if (is_follower())
+        ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server follows another site"),
+                        errhint("It becomes a member of a cluster with \"pg_hactl promote\".")));
     const Snapshot *snapshot = look_at_snapshot();
     if (!snapshot->valid || snapshot->cluster_id[0] == '\0')
         ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server is not a member of a cluster"),

@@ -4,6 +4,7 @@
 #include "shared/compat.hpp"
 #include "member/upgrade_marks.hpp"
 #include "shared/refusal.hpp"
+#include "shared/standing.hpp"
 
 extern "C" {
 #undef ENABLE_GSS // libpq-be.h would need the Kerberos headers for a field that comes after those used here
@@ -11,6 +12,7 @@ extern "C" {
 #include "access/xact.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/procarray.h"
 #include "utils/guc.h"
 }
@@ -27,6 +29,13 @@ namespace {
 constexpr uint64 held_client_timeout_ns = UINT64CONST(3000000000);
 
 bool is_held_for_upgrade() { return access(upgrade_hold_file, F_OK) == 0; }
+
+bool is_held_worker() {
+    return MyBackendType == B_BG_WORKER && strcmp(MyBgworkerEntry->bgw_library_name, "pg_ha") != 0 &&
+           has_duties_of_source();
+}
+
+bool must_wait_for_database() { return is_held_for_upgrade() || is_held_worker(); }
 
 void refuse_held_client() {
     ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
@@ -48,7 +57,7 @@ void limit_held_clients(const Port *port, int status) {
 [[gnu::hot]] void wait_for_upgrade(XactEvent event) {
     static bool has_passed = false;
     if (event != XACT_EVENT_PRE_COMMIT || !OidIsValid(MyDatabaseId) || std::exchange(has_passed, true) ||
-        IsParallelWorker() || !is_held_for_upgrade())
+        IsParallelWorker() || !must_wait_for_database())
         return;
     const bool is_client = MyProcPort != nullptr;
     if (is_client && strcmp(application_name, upgrade_application_name) == 0 && superuser())
@@ -59,7 +68,7 @@ void limit_held_clients(const Port *port, int status) {
     struct sigaction terminate = {};
     terminate.sa_handler = die_by_signal;
     sigaction(SIGTERM, &terminate, nullptr);
-    for (const uint64 deadline = boot_now_ns() + held_client_timeout_ns; is_held_for_upgrade(); nap())
+    for (const uint64 deadline = boot_now_ns() + held_client_timeout_ns; must_wait_for_database(); nap())
         if (is_client && boot_now_ns() >= deadline)
             refuse_held_client();
     sigaction(SIGTERM, &own_handler, nullptr);

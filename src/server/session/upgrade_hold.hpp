@@ -2,6 +2,7 @@
 //
 // Keeps every process out of the databases until "pg_hactl upgrade" admits clients. Even a reader or autovacuum can
 // change a page, and the old version could then no longer use the file. WAL streaming needs no database, and goes on.
+// Background workers, such as those of subscriptions, also wait for the end of a forced promotion.
 #pragma once
 
 #include "shared/hook_arguments.hpp"

@@ -16,7 +16,7 @@ pid_t fork_child();
 // Whatever happens to this process from here on, the database's memory stays as it is. Throws std::system_error.
 void make_shared_memory_read_only();
 
-struct Streams {
+struct ChildStreams {
     int output = STDERR_FILENO;
     int errors = STDERR_FILENO;
     int input = -1; // -1: it is empty
@@ -36,7 +36,7 @@ struct Launch {
     int death_signal = 0;
 
     const char *directory = nullptr;
-    Streams streams{};
+    ChildStreams streams{};
 
     // With this, it keeps the parent's input, open descriptors, and ignored signals other than SIGINT and SIGPIPE.
     bool inherits = false;

@@ -73,6 +73,14 @@ void note_checkpoints(XLogReaderState *record) {
     }
 }
 
+// Only the record of a shutdown checkpoint begins at its redo position. No other record fits between the two page
+// headers.
+bool is_end_of_shutdown_checkpoint(XLogRecPtr end) {
+    const XLogRecPtr redo = Max(replayed_checkpoint_redo(), checkpoint_redo());
+    const uint64 bytes = MAXALIGN(SizeOfXLogRecord + SizeOfXLogRecordDataHeaderShort + sizeof(CheckPoint));
+    return end > redo && end - redo <= bytes + (redo % XLOG_BLCKSZ + bytes > XLOG_BLCKSZ ? SizeOfXLogLongPHD : 0);
+}
+
 ControlFileData *shared_control_file() { return control_file; }
 
 XLogRecPtr replayed_checkpoint_redo() { return pg_atomic_read_u64(&shared->replayed_checkpoint_redo); }

@@ -26,6 +26,9 @@ XLogRecPtr checkpoint_redo();
 XLogRecPtr replayed_checkpoint_redo();
 XLogRecPtr replayed_checkpoint_end();
 
+// On a standby: true if the last checkpoint is a shutdown checkpoint, whose record ends here.
+bool is_end_of_shutdown_checkpoint(XLogRecPtr end);
+
 // True while that record has no completed restartpoint.
 bool lacks_restartpoint();
 

@@ -289,29 +289,39 @@ void define_identity() {
                              "With observe, another tool manages this server and pg_ha changes nothing.", &guc_mode, mode_automatic, mode_values,
                              PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.node_name", "Sets the unique, permanent name of this server in its cluster.",
-                               "Empty means the host name. It is also the application_name of a standby's connection.", &guc_node_name, "", PGC_POSTMASTER, 0,
+                               "Empty means the host name. Use up to 63 lowercase letters, digits, underscores and "
+                               "hyphens.",
+                               &guc_node_name, "", PGC_POSTMASTER, 0,
                                check_node_name, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.state_directory", "Sets the directory in which the term, the vote and the cluster configuration are stored.",
-                               "Empty means the data directory's name with \".pg_ha\" added.", &guc_state_directory,
+                               "It must be on persistent storage outside the data directory. Empty means the data "
+                               "directory's name with \".pg_ha\" added.",
+                               &guc_state_directory,
                                "", PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_state_directory, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.secret_file", "Sets the location of the cluster secret file, which ha_bootstrap() creates.",
-                               "Empty means the file secret in pg_ha.state_directory.", &guc_secret_file, "",
+                               "Empty means the file secret in pg_ha.state_directory. Keep it outside the data "
+                               "directory, or else every backup contains it.",
+                               &guc_secret_file, "",
                                PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_absolute_path, nullptr, nullptr);
 }
 
 void define_network() {
     DefineCustomStringVariable("pg_ha.listen_addresses", "Sets the addresses on which this server listens for other members.",
-                               nullptr, &guc_listen_addresses, "localhost", PGC_POSTMASTER, 0, nullptr, nullptr,
+                               "Give numeric addresses, localhost or *.",
+                               &guc_listen_addresses, "localhost", PGC_POSTMASTER, 0, nullptr, nullptr,
                                nullptr);
     DefineCustomIntVariable("pg_ha.port", "Sets the TCP port on which this server listens for other members.", nullptr, &guc_port,
                             7432, 1, 65535, PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.advertise_address", "Sets the host name or address that other members use to connect to this server.",
                                "Empty means the first of pg_ha.listen_addresses, or for * this host's entry in pg_ha.peers.", &guc_advertise_address, "",
                                PGC_POSTMASTER, 0, check_advertise_address, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.peers", "Lists host:port of some or all members, to find the cluster.", nullptr,
+    DefineCustomStringVariable("pg_ha.peers", "Lists host:port of some or all members, to find the cluster.",
+                               "Separate them by commas. The default port is 7432.",
                                &guc_peers, "", PGC_SIGHUP, 0, check_peers, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.replication_conninfo", "Sets connection parameters for streaming from the primary.",
-                               "For example user, passfile and sslmode. pg_ha adds the host and the port.", &guc_replication_conninfo, "", PGC_SIGHUP,
+                               "Give keywords such as user, passfile and sslmode, not a URI. pg_ha adds the host and "
+                               "the port.",
+                               &guc_replication_conninfo, "", PGC_SIGHUP,
                                GUC_SUPERUSER_ONLY, check_replication_conninfo, nullptr, nullptr);
 }
 
@@ -328,7 +338,8 @@ void define_certificates() {
 void define_timing() {
     DefineCustomStringVariable("pg_ha.lease_duration",
                                "Sets how long a primary may acknowledge commits after a majority last answered.",
-                               "An unresponsive primary is replaced after this time. With auto, the cluster adapts it to observed delays, up to 2 s.",
+                               "An unresponsive primary is replaced after this time, which may be from 300 ms to 60 "
+                               "s. With \"auto\", the cluster adapts it to observed delays, up to 2 s.",
                                &guc_lease_duration, "auto", PGC_POSTMASTER, 0, check_lease_duration, assign_lease_duration, nullptr);
     DefineCustomIntVariable("pg_ha.heartbeat_interval", "Sets the time between heartbeats.",
                             "Never more than a third of pg_ha.lease_duration.", &guc_heartbeat_interval_ms, 200, 10,
@@ -337,36 +348,47 @@ void define_timing() {
 
 void define_fence() {
     DefineCustomIntVariable("pg_ha.fence_wait", "Sets how long a statement or a commit waits for an expired lease to be renewed.",
-                            "-1 means 0.5 s after the lease has expired, and 5 s while the primary changes.", &guc_fence_wait_ms, -1, -1,
+                            "It then fails with SQLSTATE 25006. -1 means 0.5 s after the lease has expired, and 5 s "
+                            "while the primary changes.",
+                            &guc_fence_wait_ms, -1, -1,
                             INT_MAX, PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.fence_reads", "Sets what a primary without a lease does with statements that read tables.",
-                             "Another primary may have changed the rows already.", &guc_fence_reads, fence_reads_error,
+                             "With \"error\", they fail with SQLSTATE 25006. With \"off\", they return rows that may be "
+                             "stale.",
+                             &guc_fence_reads, fence_reads_error,
                              fence_reads_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.require_synchronous_commit",
                              "Refuses commits of sessions whose synchronous_commit is less than on.",
-                             "Such commits can be lost in a failover; otherwise ha_cluster counts them.",
+                             "Such commits can be lost in a failover. Set it on every server.",
                              &guc_require_synchronous_commit, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
 }
 
 void define_policy() {
     DefineCustomBoolVariable("pg_ha.synchronous", "Acknowledges a commit only when a quorum of members has it.",
-                             "The primary's value applies to the whole cluster.", &guc_synchronous, true, PGC_SIGHUP, 0,
+                             "If it is off, a failover can lose acknowledged commits. A change on the primary "
+                             "applies to the whole cluster.",
+                             &guc_synchronous, true, PGC_SIGHUP, 0,
                              nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.max_lag_on_failover", "Sets the maximum lag of a standby that may be promoted in asynchronous mode.",
                             nullptr, &guc_max_lag_on_failover_kb, 16 * 1024, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_KB,
                             nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.min_sync_standbys",
                             "Sets the minimum number of standbys that must confirm a commit.",
-                            "If fewer are available, commits wait. -1 means 1 with three or more voting servers, and otherwise 0.", &guc_min_sync_standbys,
+                            "If fewer are available, commits wait. With 0, a primary without standbys continues "
+                            "alone. -1 means 1 with three or more voting servers, and otherwise 0.",
+                            &guc_min_sync_standbys,
                             by_members, by_members, static_cast<int>(members_max) - 1, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.failover_priority", "Sets the failover preference among equal standbys; with 0, a server is promoted only if no other has its WAL.",
-                            nullptr, &guc_failover_priority, 100, 0, 1000, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.failover_priority", "Sets the preference among equal standbys in a failover.",
+                            "The higher value wins. With 0, a server is promoted only if no other has its WAL, and "
+                            "then switches over as soon as it can.",
+                            &guc_failover_priority, 100, 0, 1000, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.voter", "Lets this server vote, confirm commits and become the primary.",
                              "If off, the server is a read replica.", &guc_voter, true, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.zone", "Sets the zone of this server, such as a data center.",
                                "Commits reach two zones while two are available. Empty means no zone.", &guc_zone, "", PGC_SIGHUP, 0, check_zone, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.wal_stall_timeout", "Sets how long the WAL disk of a primary may hang before the primary resigns.",
-                            "0 disables this timeout.", &guc_wal_stall_timeout_s, 3, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
+                            "It grows after a failover for the same defect. 0 disables this timeout.",
+                            &guc_wal_stall_timeout_s, 3, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
                             nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "Sets how long a primary may be unable to serve clients before it resigns.",
                             "0 disables this timeout. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 3, 0,
@@ -386,10 +408,13 @@ void define_routing() {
                             "Each takes a process, which does not count against max_connections.", &guc_max_routers, 1000, 1, routers_max, PGC_SIGHUP, 0,
                             nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.router_key_file", "Sets the file of the keys with which a router may name its clients' addresses.",
-                               "Empty means the file router/key in pg_ha.state_directory, which is derived from the cluster secret.",
+                               "It has one to four lines of 64 hexadecimal digits. Set it on all members or on none. "
+                               "Empty means a key that is derived from the cluster secret.",
                                &guc_router_key_file, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_private_file, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.drain_timeout", "Sets how long a switchover or a fast shutdown waits for open transactions.",
-                            "New transactions wait meanwhile. 0 disables the wait.", &guc_drain_timeout_ms, 1000, 0, 5000, PGC_SIGHUP, GUC_UNIT_MS,
+                            "New transactions wait meanwhile. A transaction that is already older is not waited for. "
+                            "0 disables the wait.",
+                            &guc_drain_timeout_ms, 1000, 0, 5000, PGC_SIGHUP, GUC_UNIT_MS,
                             nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.reclaim_timeout", "Sets how long a new primary waits for routed sessions with advisory locks or LISTEN.",
                             "Other advisory locks and notifications wait meanwhile. With 0, such sessions end in a switchover.", &guc_reclaim_timeout_ms,
@@ -398,10 +423,12 @@ void define_routing() {
                             "The switchover is then refused.", &guc_lock_holder_timeout_ms, 10000, 0, 240000,
                             PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.end_lock_holders", "Lets a switchover end the routed sessions whose transaction's locks it cannot carry.",
-                             "It applies to all of them if the requesting session has it, and otherwise to those that have it.",
+                             "In the session that requests the switchover, it applies to all of them. In any other "
+                             "session, it applies to that session's own locks.",
                              &guc_end_lock_holders, false, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.slot_copy_timeout", "Sets how long a switchover waits for the successor's copies of logical replication slots.",
-                            nullptr, &guc_slot_copy_timeout_ms, 60000, 0, 3600000, PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
+                            "The wait is at most half of statement_timeout.",
+                            &guc_slot_copy_timeout_ms, 60000, 0, 3600000, PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.refuse_slot_loss", "Refuses a switchover that would lose a replication slot.",
                              "If off, such a switchover raises a warning.", &guc_refuse_slot_loss, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
@@ -417,10 +444,15 @@ void define_routing() {
                              "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.",
                              &guc_replay_transactions, replay_finish, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.key_lifetime", "Sets how long a transaction replay can keep a generated key.",
-                            "The time counts from the request that has generated the key.", &guc_key_lifetime_s,
+                            "The time includes the rest of the transaction and the failover. The key's row can "
+                            "commit that much later than rows with higher IDs.",
+                            &guc_key_lifetime_s,
                             30, 1, 3600, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no effect outside the database.",
-                               "pg_ha_router may send a request that calls them again, and share its backend with other clients.",
+    DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no session state and no effect outside the database.",
+                               "A router may repeat a request that calls them, move its session, and share its "
+                               "backend. These always count as listed: autoinc, insert_username, lo, moddatetime, "
+                               "pg_buffercache, pg_repack, pg_stat_statements, pg_trgm, pgcrypto, pgstattuple, "
+                               "postgis, refint, sslinfo and uuid-ossp.",
                                &guc_repeatable_libraries, "", PGC_SUSET, GUC_LIST_INPUT, nullptr, nullptr, nullptr);
 }
 
@@ -442,7 +474,8 @@ void define_hooks() {
 
 void define_retention() {
     DefineCustomIntVariable("pg_ha.retention_size", "Sets the maximum amount of WAL to retain for a disconnected or lagging member.",
-                            "Beyond this amount its slot is dropped, and it has to be re-cloned. 0 disables these slots.",
+                            "A member that falls further behind may need a re-clone. 0 disables the slots that "
+                            "retain this WAL.",
                             &guc_retention_size_mb, 10 * 1024, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB, nullptr, nullptr,
                             nullptr);
     DefineCustomIntVariable("pg_ha.retention_time", "Sets the maximum time to retain WAL for a disconnected member.",
@@ -465,9 +498,12 @@ void define_http() {
                                "Empty means those of pg_ha.listen_addresses.", &guc_http_address, "", PGC_POSTMASTER, 0,
                                nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.http_ssl", "Serves HTTPS instead of HTTP, with PostgreSQL's ssl_cert_file and ssl_key_file.",
-                             nullptr, &guc_http_ssl, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
+                             "Use the same value on all servers.",
+                             &guc_http_ssl, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.tags", "Sets tags of this server, which health checks can filter by.",
-                               "With the tag noloadbalance, health checks do not report this server as a replica.", &configured_tags, "", PGC_SIGHUP, 0, check_tags,
+                               "An example is \"noloadbalance, rack=b\". With the tag noloadbalance, health checks do "
+                               "not report this server as a replica.",
+                               &configured_tags, "", PGC_SIGHUP, 0, check_tags,
                                assign_tags, nullptr);
     DefineCustomStringVariable("pg_ha.cluster_name", "Sets the name of the cluster in metrics, alerts and webhooks.",
                                "It overrides the tag scope in pg_ha.tags.", &configured_cluster_name, "", PGC_SIGHUP, 0, check_cluster_name,

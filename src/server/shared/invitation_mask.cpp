@@ -54,16 +54,17 @@ struct InvitationReader {
     }
 };
 
+bool is_in_name(unsigned char c) { return isalnum(c) != 0 || c == '_' || IS_HIGHBIT_SET(c); }
+
 // The last quote or dollar quote in `text`. Blanks or a label may stand between it and an invitation.
 std::string_view last_quote(std::string_view text) {
-    const auto is_in_tag = [](unsigned char c) { return isalnum(c) != 0 || c == '_' || IS_HIGHBIT_SET(c); };
     for (std::size_t at = text.size(); at-- > 0;) {
         if (text[at] == '\'' || text[at] == '"')
             return text.substr(at, 1);
         if (text[at] != '$')
             continue;
         std::size_t tag = at;
-        while (tag > 0 && is_in_tag(text[tag - 1]))
+        while (tag > 0 && is_in_name(text[tag - 1]))
             tag--;
         if (tag > 0 && text[tag - 1] == '$')
             return text.substr(tag - 1, at - tag + 2);
@@ -71,11 +72,15 @@ std::string_view last_quote(std::string_view text) {
     return {};
 }
 
+bool is_superuser_session() {
+    const char *is_superuser = GetConfigOption("is_superuser", true, false);
+    return is_superuser != nullptr && strcmp(is_superuser, "on") == 0;
+}
+
 // A site's own password can be any text, so it ends with its constant, or before whatever could end a comment. Only
 // superusers may join, and other roles must not hide what they pass to EXECUTE.
 void mask_chosen_password(std::string_view before_invitation, char *password) {
-    if (const char *is_superuser = GetConfigOption("is_superuser", true, false);
-        is_superuser == nullptr || strcmp(is_superuser, "on") != 0)
+    if (!is_superuser_session())
         return;
     const std::string_view quote = last_quote(before_invitation);
     if (quote.empty())
@@ -96,15 +101,23 @@ bool may_have_invitation(const char *text) {
     return text != nullptr && strstr(text, invitation_start.data()) != nullptr;
 }
 
-bool sets_up_backups(const char *text) {
-    return text != nullptr &&
-           (strstr(text, "ha_backup_setup") != nullptr || strstr(text, "HA_BACKUP_SETUP") != nullptr);
+// Only the whole name counts, or else a table such as alpha_followers would have its statements masked.
+bool calls_function(const char *text, const char *name, const char *in_capitals) {
+    for (const char *spelling : {name, in_capitals})
+        for (const char *at = text; at != nullptr && (at = strstr(at, spelling)) != nullptr; at++)
+            if ((at == text || !is_in_name(at[-1])) && !is_in_name(at[strlen(spelling)]))
+                return true;
+    return false;
 }
 
-// How the names of a repository's credentials end (src/cli/backup/setup_options.cpp).
+bool has_credentials(const char *text) {
+    return calls_function(text, "ha_backup_setup", "HA_BACKUP_SETUP") || calls_function(text, "ha_follow", "HA_FOLLOW");
+}
+
+// How the names of a repository's credentials end (src/cli/backup/setup_options.cpp), and that of a source's login.
 constexpr std::string_view credential_names[] = {
     "cipher-pass", "s3-key",      "key-secret", "access-key",  "access-key-id",
-    "azure-key",   "storage-key", "s3-token",   "-passphrase",
+    "azure-key",   "storage-key", "s3-token",   "-passphrase", "password",
 };
 
 bool ends_with_credential_name(std::string_view text) {
@@ -118,20 +131,34 @@ bool ends_with_credential_name(std::string_view text) {
 
 // The call fails for a role that is no superuser, and is logged. Such a role can hide only the characters of a key.
 void mask_credentials(char *text) {
+    // A connection string has quotes of its own, so the end of its constant cannot be found.
+    for (const std::string_view start : {"postgres://", "postgresql://", "password"})
+        for (char *at = text; is_superuser_session() && (at = strstr(at, start.data())) != nullptr;)
+            for (at += start.size(); strchr("\r\n", *at) == nullptr; at++)
+                *at = '*';
     for (char *at = text; (at = strchr(at, '=')) != nullptr;) {
         if (!ends_with_credential_name({text, at++}))
             continue;
         mask_chosen_password({text, at}, at);
-        for (at += strspn(at, " \t"); isalnum(static_cast<unsigned char>(*at)) != 0 || *at == '+' || *at == '/'; at++)
+        for (at += strspn(at, " \t'"); isalnum(static_cast<unsigned char>(*at)) != 0 || *at == '+' || *at == '/'; at++)
             *at = '*';
     }
+}
+
+// A call may have failed because its secrets are mistyped, and those cannot be told from its other arguments.
+void mask_failed_backup_setup(char *text) {
+    constexpr std::string_view name = "ha_backup_setup";
+    if (!calls_function(text, name.data(), "HA_BACKUP_SETUP") || !is_superuser_session())
+        return;
+    for (char *at = strcasestr(text, name.data()) + name.size(); *at != '\0'; at++)
+        *at = '*';
 }
 
 // The length stays, because positions in the text are in use.
 void mask_secrets(const char *text) {
     // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): each of these texts is in writable memory
     char *const writable = const_cast<char *>(text);
-    if (text != nullptr && (sets_up_backups(text) || sets_up_backups(debug_query_string))) // also a logged parameter
+    if (text != nullptr && (has_credentials(text) || has_credentials(debug_query_string))) // also a logged parameter
         mask_credentials(writable);
     for (InvitationReader reader = {writable}; may_have_invitation(reader.at);) {
         reader.at = strstr(reader.at, invitation_start.data());
@@ -146,6 +173,9 @@ void mask_secrets(const char *text) {
         reader.at += strcspn(reader.at, ",'\"$*/");
         if (reader.take(",password=") && !reader.take_digits(secret_digits, true))
             mask_chosen_password(before, reader.at);
+        if (reader.take(",source="))
+            while (reader.next() != '\0' && reader.take_digits(1, true))
+                continue;
     }
 }
 
@@ -158,7 +188,7 @@ void mask_secrets(const char *text) {
         return;
     // Any other statement may be parsed again from its text.
     const bool joins = may_have_invitation(debug_query_string) && strcasestr(debug_query_string, "ha_join") != nullptr;
-    if (!joins && !sets_up_backups(debug_query_string))
+    if (!joins && !has_credentials(debug_query_string))
         return;
     mask_secrets(debug_query_string);
     mask_invitation_in_activity();
@@ -173,10 +203,12 @@ bool log_without_invitation(ErrorData *message, emit_log_hook_type hook) {
     for (const char *text : {message->message, message->detail, message->detail_log, message->hint, message->context,
                              message->internalquery})
         mask_secrets(text);
-    if (message->hide_stmt || !(may_have_invitation(debug_query_string) || sets_up_backups(debug_query_string)))
+    if (message->hide_stmt || !(may_have_invitation(debug_query_string) || has_credentials(debug_query_string)))
         return false;
     char *masked = strdup(debug_query_string); // the statement may go on, and be parsed again from its text
     mask_secrets(masked);
+    if (message->elevel >= ERROR)
+        mask_failed_backup_setup(masked);
     const bool differs = masked == nullptr || strcmp(masked, debug_query_string) != 0;
     if (differs) {
         const char *statement = std::exchange(debug_query_string, masked);

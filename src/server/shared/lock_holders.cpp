@@ -108,7 +108,7 @@ SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle) {
 
 SessionSlot *find_lock_holder() {
     for (SessionSlot &slot : session_slots())
-        if (is_lock_holder(&slot) && !slot.holder.may_end)
+        if (is_lock_holder(&slot) && !slot.holder.may_end && !slot.holder.has_only_session_locks)
             return &slot;
     return nullptr;
 }

@@ -21,6 +21,7 @@ struct LockHolder {
     volatile bool has_begun_answer;
     volatile bool may_end;   // in a switchover that cannot carry it
     volatile bool is_exempt; // no switchover waits for it
+    volatile bool has_only_session_locks;
     int64 transaction_start; // TimestampTz
     char user[NAMEDATALEN];
     char database[NAMEDATALEN];

@@ -50,7 +50,7 @@ void end_shells_and_quit(int signal) {
 pid_t run_shell(const std::string &command, const std::vector<std::string> &variables, int output) {
     const pid_t pid = start_program({.arguments = {"/bin/sh", "-c", command},
                                      .variables = variables,
-                                     .streams = output >= 0 ? Streams{output, output} : Streams{.output = STDOUT_FILENO},
+                                     .streams = output >= 0 ? ChildStreams{output, output} : ChildStreams{.output = STDOUT_FILENO},
                                      .inherits = true});
     return std::max(pid, 0);
 }

@@ -98,6 +98,16 @@ struct Snapshot {
     LinkRow links[ha_members_max * ha_members_max];
     Text slots_at_risk;  // the primary's slots that a failover may lose
     char problems[4096]; // why the cluster is not healthy, one in each line
+
+    // On a follower: whether its site gets WAL from the source's primary, and whether this server has that stream.
+    bool is_following, site_streams, streams_from_source;
+    uint64 source_lsn; // 0: unknown
+};
+
+// A SiteReport (driver/following.hpp).
+struct SiteText {
+    uint64 taken_ns; // BOOTTIME
+    char json[ha_members_max * 2048];
 };
 
 // ---- what WAL is kept for whom ------------------------------------------------------------------
@@ -308,6 +318,11 @@ struct Shared {
     // every backend, and the node worker, which takes them.
     pg_atomic_uint64 refused_commits;
 
+    // 1: this server is a follower, which is fenced like a member but has no cluster yet.  Writer: postmaster before
+    // recovery, then node worker.
+    pg_atomic_uint32 is_follower;
+    Versioned<SiteText> following; // Writer: node worker
+
     WalGate gate;
     // This member was elected for this timeline, and has asked PostgreSQL to begin it; 0: never.  Writer: node worker.
     // Reader: startup process.
@@ -464,6 +479,8 @@ struct Shared {
 };
 
 extern Shared *shared; // null when not preloaded, or with pg_ha.mode = observe
+
+inline bool is_follower() { return shared != nullptr && pg_atomic_read_u32(&shared->is_follower) != 0; }
 
 // For one of the workers' latches above, which is null while that worker does not run.
 inline void wake_latch(Latch *latch) {

@@ -8,6 +8,7 @@
 // to begin recovery.  No member that was a primary has that.  A backup at a member's address is treated as a member
 // without its secret while the other members run: clients would write to it.
 #include "os/descriptor.hpp"
+#include "driver/following.hpp"
 #include "driver/state_file.hpp"
 #include "net/runtime.hpp"
 
@@ -160,6 +161,14 @@ Standing standing() {
         return Standing::alone;
     return copy && !why_copy_must_not_open() ? Standing::copied : Standing::cut_off;
 }
+
+bool has_state_entry(const char *name) {
+    char path[MAXPGPATH];
+    snprintf(path, sizeof(path), "%s%s", state_directory(), name);
+    return access(path, F_OK) == 0;
+}
+
+bool has_duties_of_source() { return has_state_entry(forced_file); }
 
 bool is_unopened_copy() { return is_copy() && !may_exist(state_file()); }
 

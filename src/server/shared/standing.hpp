@@ -12,6 +12,11 @@ enum class Standing {
     copied,  // a backup or clone of a member, without secret and state of its own: an ordinary server, once it knows
 };
 Standing standing();
+// The state directory has this file of a follower (driver/following.hpp).
+bool has_state_entry(const char *name);
+// A forced promotion has made this server a copy that may run beside its source, and pg_hactl promote has not yet
+// turned off what that source does to other systems. Until then, nothing here may act on them.
+bool has_duties_of_source();
 // A backup or clone at its first start.
 bool is_unopened_copy();
 // The backup is set up to recover from an archive, or to a recovery target.

@@ -24,6 +24,10 @@ public:
     uint32 term() { return pg_atomic_read_u32(&term_); }
     bool is_open() { return term() != 0; }
 
+    // A follower's gate opens with this term. Only the walreceiver may then connect to the upstream server.
+    static constexpr uint32 following_term = PG_UINT32_MAX;
+    bool leads_to_member() { return is_open() && term() != following_term; }
+
     // The term that the upstream server has won, while it is being promoted and the gate is closed. Otherwise 0.
     uint32 expected_term() { return pg_atomic_read_u32(&expected_term_); }
 

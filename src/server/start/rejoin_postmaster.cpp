@@ -12,6 +12,7 @@
 //
 // At a start the helper runs from _PG_init.  Afterwards this program executes itself anew, for it has
 // read a control file that may be another one now.
+#include "driver/following.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "net/notify.hpp"
 
@@ -155,7 +156,7 @@ void notice(int polls) {
 
 void while_waiting(int polls) {
     notice(polls);
-    if (polls % polls_between_voter_checks == 0 && standing() != Standing::alone)
+    if (polls % polls_between_voter_checks == 0 && standing() != Standing::alone && !has_state_entry(source_file))
         keep_voter_running();
 }
 

@@ -12,6 +12,7 @@
 #include "os/descriptor.hpp"
 #include "member/flush.hpp"
 #include "member/upgrade_marks.hpp"
+#include "driver/following.hpp"
 #include "driver/state_file.hpp"
 #include "core/planted.hpp"
 #include "net/runtime.hpp"
@@ -319,6 +320,7 @@ void before_recovery() {
         if (cycles > 1)
             early_stop_watch();
         shared->fence.arm();
+        pg_atomic_write_u32(&shared->is_follower, has_state_entry(source_file));
         rejoin_require_finished();
         start_gate();
     }

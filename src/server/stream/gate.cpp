@@ -316,9 +316,19 @@ void note_missing_wal() {
     char feedback[feedback_bytes] = {};
     if (buffer[0] == 'h' && nbytes == feedback_bytes && pg_atomic_read_u32(&shared->slot_exchange.primary_is_of_1_6) == 0)
         buffer = static_cast<char *>(memcpy(feedback, buffer, feedback_catalog_offset));
+    // No commit waits for a standby without a flush position, whatever synchronous_standby_names says. And a follower
+    // must not hold back the source's vacuum.
+    const bool follows = shared->gate.term() == WalGate::following_term;
+    if (follows && buffer[0] == 'h')
+        return;
+    char unconfirmed[status_bytes];
+    if (follows && is_status) {
+        memcpy(unconfirmed, buffer, status_bytes);
+        memset(unconfirmed + status_flush_offset, 0, sizeof(uint64));
+    }
     if (!shared->gate.begin_send(connection_version))
         leave("pg_ha has stopped WAL reception");
-    stock.walrcv_send(conn, buffer, nbytes); // an ERROR ends the process, and at_exit() ends the send
+    stock.walrcv_send(conn, follows && is_status ? unconfirmed : buffer, nbytes); // an ERROR ends the process, and at_exit() ends the send
     shared->gate.end_send();
     if (is_status) {
         memmove(last_status, buffer, status_bytes);
@@ -364,7 +374,7 @@ void ask_if_silent() {
 } // namespace
 
 uint32 current_upstream(Conninfo *conninfo) {
-    return copy_upstream([] { return shared->gate.is_open(); }, conninfo);
+    return copy_upstream([] { return shared->gate.leads_to_member(); }, conninfo);
 }
 
 void gate_install() {

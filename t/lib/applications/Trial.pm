@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
+# To add an application, write a subclass of Instance.pm, and add its name and its packages to scripts/soak.
+#
 # Runs one application three times on one cluster: behind HAProxy, which is the control, behind a router, and behind a
 # pool. All three meet the same faults at the same time. It counts for each of them:
 #   lost         accepted work that has not run in the end

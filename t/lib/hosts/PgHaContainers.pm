@@ -37,8 +37,9 @@ sub make_volumes {
 sub describe_run {
     my ($self, $name, $variables, @arguments) = @_;
     my $node = $self->node($name);
+    my $sockets = join ',', $node->{setup_sockets} // (), $self->{dir};    # a new server is set up below the first one
     my @settings = (qw(listen_addresses=127.0.0.1 pg_ha.listen_addresses=127.0.0.1 fsync=off),
-        "unix_socket_directories=$self->{dir}", "pg_ha.port=$node->{peer_port}", "pg_ha.node_name=$name");
+        "unix_socket_directories=$sockets", "pg_ha.port=$node->{peer_port}", "pg_ha.node_name=$name");
     $node->{log} = "$self->{dir}/$name." . ++$node->{starts} . '.log';
     $node->{command} = [
         'env', "PGDATA=$node->{data}", 'PG_HA_HOSTS=' . $self->addresses($self->names),

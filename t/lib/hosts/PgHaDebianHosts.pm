@@ -21,7 +21,7 @@ use Time::HiRes qw(sleep time);
 
 my $lib = dirname(abs_path(__FILE__));
 my @servers = map { "db$_" } 1 .. 5;
-my %address = ((map { $_ => '10.78.0.' . s/db//r } @servers), witness => '10.78.0.9');
+my %address = ((map { $_ => '10.78.0.' . s/db//r } @servers, qw(db6 db7)), witness => '10.78.0.9');
 my $client = '10.78.0.254';
 my $command_timeout = 600;
 my @instances;

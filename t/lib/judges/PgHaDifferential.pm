@@ -4,7 +4,7 @@
 # router, to a cluster that switches over, and directly to a server without pg_ha. Every message and the final data must
 # be equal. Each seed runs on the write port and on the split port.
 #
-# These differences are documented in docs/reference/router.md, and are only counted:
+# These differences are documented in docs/reference/session-state.md and docs/router.md, and are only counted:
 #   lost transaction   a transaction block that stays open through a switchover fails with 40001
 #   lost value         currval() and lastval() lack a value that a lost transaction has drawn
 #   pinned session     a session with state that cannot move ends with its server

@@ -232,7 +232,7 @@ sub run_as_admin {
     return;
 }
 
-# docs/reference/router.md lists the state that ends a session with its server.
+# docs/reference/session-state.md lists the state that ends a session with its server.
 sub switch_over {
     my ($self, $run) = @_;
     my ($cluster, $old) = @$self{qw(cluster primary)};

@@ -165,7 +165,7 @@ sub transaction {
 
 sub logout { return { logout => $_[0]->below(scalar @{ $_[0]{ports} }) }; }
 
-# docs/reference/router.md lists what an open session can notice of a privileged change.
+# docs/reference/session-state.md and docs/pooling.md list what an open session can notice of a privileged change.
 sub role_change {
     my ($self) = @_;
     return { admin => 'ALTER ROLE ROLE_NAME ' . $self->pick(q{SET work_mem = '6MB'}, q{SET app.tenant = 'default'},

@@ -15,6 +15,7 @@ extern "C" {
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "executor/execdesc.h"
 #include "storage/bufmgr.h"
 #include "storage/sinval.h"
 #include "utils/array.h"
@@ -36,6 +37,8 @@ uint64 settings_of_plans = 0;
 // Any setting can be part of a plan, through a function that is wrongly marked IMMUTABLE.
 bool has_immutable_code = false;
 uint64 application_of_plans = 0; // the hash of application_name, in which clients differ without any SET
+
+uint64 table_queries = 0; // the number of queries with a table that this backend has started
 
 // Since the current client has got this backend.
 struct CacheUse {
@@ -160,6 +163,18 @@ bool check_shared_temp_buffers(int *value, void **extra, GucSource source) {
         cache_use.plans_are_private = has_clock_literal(query);
 }
 
+[[gnu::hot]] void note_started_query(const QueryDesc *query) {
+    table_queries += query->plannedstmt->relationOids != NIL ? 1 : 0;
+}
+
+[[gnu::hot]] uint64 before_planning() { return table_queries; }
+
+// A function that is wrongly marked IMMUTABLE may have put a table's rows into the plan, and those can change.
+[[gnu::hot]] void after_planning(uint64 earlier_queries) {
+    if (has_immutable_code && table_queries != earlier_queries)
+        cache_use.plans_are_private = true;
+}
+
 void share_caches() {
     settings_of_plans = hash_of_plan_settings();
     check_of_temp_buffers = std::exchange(as_int(find_setting("temp_buffers"))->check_hook, check_shared_temp_buffers);
@@ -218,6 +233,14 @@ void note_new_object(Oid catalog) {
         ResetPlanCache();
 }
 
+void note_volatility(HeapTuple row) {
+    if (compiled_functions == nullptr ||
+        reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->provolatile != PROVOLATILE_IMMUTABLE)
+        return;
+    has_immutable_code = true;
+    application_of_plans = hash_of_text(application_name, 0);
+}
+
 // From PostgreSQL 18 on, SQL functions also stay compiled.
 void before_cached_function(HeapTuple row) {
     if (compiled_functions == nullptr)
@@ -226,10 +249,7 @@ void before_cached_function(HeapTuple row) {
     const bool is_sql = function->prolang == SQLlanguageId;
     if (sets_more_than_path(row))
         note_possible_assignment();
-    if (function->provolatile == PROVOLATILE_IMMUTABLE) {
-        has_immutable_code = true;
-        application_of_plans = hash_of_text(application_name, 0);
-    }
+    note_volatility(row);
     cache_use.plans_are_private = cache_use.plans_are_private || (is_sql && inlines_clock_literal(row));
     if (!is_sql || PG_VERSION_NUM >= 180000)
         check_compiled_function(function->oid);

@@ -28,8 +28,12 @@ void check_settings_of_plans();
 void note_new_object(Oid catalog);
 void note_possible_assignment();            // before SET, RESET and set_config()
 void before_cached_function(HeapTuple row); // in SQL or PL/pgSQL, or an alias of a built-in one
+void note_volatility(HeapTuple row);        // of a function in another procedural language
 
 // For hooks.cpp.
 void note_analysis(const ParseState *state, Query *query);
+void note_started_query(const QueryDesc *query);
+uint64 before_planning(); // returns the argument of the next function
+void after_planning(uint64 earlier_queries);
 
 } // namespace pg_ha

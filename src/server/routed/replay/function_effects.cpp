@@ -24,6 +24,10 @@ extern "C" {
 #include "utils/varlena.h"
 }
 
+#include <algorithm>
+#include <array>
+#include <span>
+
 namespace pg_ha {
 
 namespace {
@@ -42,8 +46,8 @@ std::string_view library_of(HeapTuple function) {
 
 // The entry "postgis" also stands for "postgis-3".
 bool is_repeatable_library(std::string_view library) {
-    const char *known =
-        "autoinc,insert_username,lo,moddatetime,pg_repack,pg_stat_statements,pg_trgm,pgcrypto,postgis,refint,uuid-ossp";
+    const char *known = "autoinc,insert_username,lo,moddatetime,pg_buffercache,pg_repack,pg_stat_statements,pg_trgm,"
+                        "pgcrypto,pgstattuple,postgis,refint,sslinfo,uuid-ossp";
     List *entries = NIL;
     if (!SplitGUCList(psprintf("%s%s%s", known, guc_repeatable_libraries[0] != 0 ? "," : "", guc_repeatable_libraries),
                       ',', &entries))
@@ -54,6 +58,14 @@ bool is_repeatable_library(std::string_view library) {
     return false;
 }
 
+// That of a language or of a foreign-data wrapper. It is called before a catalog names it.
+bool is_validator(const FormData_pg_proc *function) {
+    const std::span arguments(function->proargtypes.values, function->pronargs);
+    return function->prorettype == VOIDOID && std::string_view(NameStr(function->proname)).ends_with("_validator") &&
+           (std::ranges::equal(arguments, std::array<Oid, 1>{OIDOID}) ||
+            std::ranges::equal(arguments, std::array<Oid, 2>{TEXTARRAYOID, OIDOID}));
+}
+
 // The functions that implement a type, an index or a handler are often volatile only by default. SQL cannot call most
 // of them, and table_effects.hpp finds foreign tables.
 bool is_support_function(const FormData_pg_proc *function) {
@@ -61,7 +73,8 @@ bool is_support_function(const FormData_pg_proc *function) {
         return type == INTERNALOID || type == CSTRINGOID || type == FDW_HANDLEROID || type == LANGUAGE_HANDLEROID;
     };
     const Oid *arguments = function->proargtypes.values;
-    return is_internal(function->prorettype) || std::any_of(arguments, arguments + function->pronargs, is_internal);
+    return is_validator(function) || is_internal(function->prorettype) ||
+           std::any_of(arguments, arguments + function->pronargs, is_internal);
 }
 
 // A client has not asked for a trigger or for what that calls, so it cannot rely on their memory.
@@ -77,7 +90,9 @@ void keep_backend_for(std::string_view library) {
 
 void before_c_function(HeapTuple row) {
     const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
-    if (function->provolatile != PROVOLATILE_VOLATILE || is_support_function(function))
+    // A function without a result is called for its effect, whatever its label says.
+    if ((function->provolatile != PROVOLATILE_VOLATILE && function->prorettype != VOIDOID) ||
+        is_support_function(function))
         return;
     const std::string_view library = library_of(row), name = NameStr(function->proname);
     if (library == "pg_ha") {
@@ -91,6 +106,9 @@ void before_c_function(HeapTuple row) {
         // No client may get a connection that was opened for another one, with that one's login.
         if (!is_for_trigger(function) || name.starts_with("dblink_connect"))
             keep_backend_for(library);
+        // Another backend would silently lack what the library remembers. dblink reports a lost connection itself.
+        if (!is_for_trigger(function) && library != "dblink")
+            note_lasting_state(routing::Pin::loaded_code);
         if (!routed.has_external_effects)
             wait_for_drain();
         before_external_effects();
@@ -171,6 +189,8 @@ void before_user_function(Oid function) {
         before_c_function(row);
     else if (!has_interpreter)
         before_cached_function(row);
+    else
+        note_volatility(row);
     const bool pins = has_interpreter && !(routed.is_pooled() && is_for_trigger(form));
     ReleaseSysCache(row);
     // Once the router knows of the pin, it tries nothing again.

@@ -2,7 +2,7 @@
 //
 // Carries generated keys through a router to the replay, and decides which of them are valid there. Any client can act
 // as a router, so it must be able neither to read nor to choose a value. No two commits may ever get the same value.
-// No commit may have an older sequence value than its locks and reads allow. docs/reference/router.md has the rules.
+// No commit may have an older sequence value than its locks and reads allow. docs/replay.md has the rules.
 #pragma once
 
 #include "routed/link/link.hpp"

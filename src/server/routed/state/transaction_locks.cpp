@@ -154,9 +154,20 @@ CarryObstacle describe_transaction(std::string_view advisory_locks, const TableL
     return CarryObstacle::none;
 }
 
-void publish_holder(CarryObstacle obstacle, bool has_only_row_locks = false) {
+// The session would end with its transaction, and lose locks that could otherwise move.
+bool risks_session_locks() {
+    return !answered_locks().empty() && guc_on_lost_transaction == lost_transaction_disconnect &&
+           !IsAbortedTransactionBlockState() && !routed.request.read_only &&
+           (session_pins.after_rollback() & ~routing::pins_of_ticket) == 0 &&
+           session_pins.of_login == routing::Pin::none && session_pins.of_router == routing::Pin::none;
+}
+
+enum class Held { transaction_locks, session_locks, row_locks };
+
+void publish_holder(CarryObstacle obstacle, Held held = Held::transaction_locks) {
     LockHolder &holder = own_session_slot()->holder;
-    holder.may_end = has_only_row_locks || guc_end_lock_holders;
+    holder.may_end = held == Held::row_locks || guc_end_lock_holders;
+    holder.has_only_session_locks = held == Held::session_locks;
     holder.is_exempt = guc_end_lock_holders;
     holder.obstacle = obstacle;
     holder.has_begun_answer = false;
@@ -183,7 +194,7 @@ void withdraw_holder() {
 
 void check_row_locks() {
     if (transaction_traits.has_idle_row_locks)
-        publish_holder(CarryObstacle::write, true);
+        publish_holder(CarryObstacle::write, Held::row_locks);
     else
         withdraw_holder();
 }
@@ -315,16 +326,19 @@ void note_unrepeatable_request() {
 void check_transaction_locks() {
     if (routed.request.splitting == routing::Splitting::standby || planted(Bug::transaction_locks_unreported))
         return;
-    if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
+    const bool has_session_locks = risks_session_locks();
+    if (!has_session_locks && !transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
         return check_row_locks();
     Buffer advisory_locks = new_buffer();
     encode_advisory_locks(&advisory_locks, LockScope::transaction);
     const TableLocks tables = own_table_locks();
-    if (advisory_locks.view().empty() && (tables.all_modes & transaction_traits.explicit_modes) == 0)
+    const bool has_own = !advisory_locks.view().empty() || (tables.all_modes & transaction_traits.explicit_modes) != 0;
+    if (!has_own && !has_session_locks)
         return check_row_locks();
     emptied(&transaction_description);
     const CarryObstacle obstacle = find_carry_obstacle(tables);
-    publish_holder(obstacle != CarryObstacle::none ? obstacle : describe_transaction(advisory_locks.view(), tables));
+    publish_holder(obstacle != CarryObstacle::none ? obstacle : describe_transaction(advisory_locks.view(), tables),
+                   has_own ? Held::transaction_locks : Held::session_locks);
 }
 
 void forget_transaction_locks() {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "rule_match.hpp"
 
-#include "net/addresses.hpp"
+#include "addresses.hpp"
 
 #include <algorithm>
 
-namespace pg_ha::cli {
+namespace pg_ha {
 
 namespace {
 
@@ -65,18 +65,19 @@ HbaRules::const_iterator find_rule(const HbaRules &rules, const HbaRule &line) {
 
 } // namespace
 
-std::optional<RuleMatch> rule_hiding(const HbaRules &rules, const HbaRule &added) {
+std::vector<RuleMatch> rules_hiding(const HbaRules &rules, const HbaRule &added) {
     const auto own = find_rule(rules, added);
     if (own == rules.end())
-        return std::nullopt;
-    std::optional<RuleMatch> partial;
+        return {};
+    std::vector<RuleMatch> partial;
     for (std::size_t index = 0;; index++) { // it ends at the rule itself
         const HbaRule &rule = rules[index];
         const bool differs = rule.method != own->method || rule.options != own->options;
         if (includes_rule(rule, *own))
-            return differs ? RuleMatch{index, true} : partial;
-        if (!partial && differs && rejects(*own) && may_overlap(rule, *own) && !includes_rule(*own, rule))
-            partial = {index, false};
+            return differs ? std::vector{RuleMatch{index, true}} : partial;
+        const bool is_exception = lists(own->users, "all") && includes_rule(*own, rule);
+        if (differs && rejects(*own) && may_overlap(rule, *own) && !is_exception)
+            partial.push_back({index, false});
     }
 }
 
@@ -121,4 +122,4 @@ std::optional<RuleMatch> rule_replacing(const HbaRules &rules, const HbaRule &re
     return partial;
 }
 
-} // namespace pg_ha::cli
+} // namespace pg_ha
