@@ -7,6 +7,7 @@ package PgHaRoutedClients;
 
 use strict;
 use warnings;
+use List::Util qw(tail);
 use POSIX ();
 use PgHaCluster;
 use PgHaRouter;
@@ -47,7 +48,7 @@ sub file { return $_[0]{cluster}->dir . "/$_[0]{table}.$_[1]"; }
 sub write_rows {
     my ($self) = @_;
     STDOUT->autoflush(1);
-    my $session = PgHaWire->new($self->{router}->port)->must($retries);
+    my $session = PgHaWire->new($self->{router}->port)->must($retries)->without_timeout;    # an upgrade holds it
     for (my $id = 1; !-e $self->file('stop'); ++$id) {
         my $answer = $session->query(($id % 2 ? '' : 'BEGIN; ') . $self->insert($id));
         $answer = $session->query('COMMIT') if $answer =~ /ready T\z/;
@@ -67,7 +68,7 @@ sub wait_for_rows {
     my $count = sub { scalar grep { is_acknowledged($_) } $self->writer_answers };
     my $goal = $count->() + 10;
     $self->{cluster}->until_true(60, "$self->{name} acknowledges rows ($what)", sub {
-        $self->{cluster}->give_up("the writer of $self->{name} has ended; see " . $self->file('log'))
+        $self->{cluster}->give_up("the writer of $self->{name} has ended: " . join ' ', tail 4, $self->writer_answers)
             unless PgHaCluster::is_running($self->{writer});
         return $count->() >= $goal;
     });

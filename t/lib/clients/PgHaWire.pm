@@ -11,10 +11,10 @@ use Digest::SHA qw(hmac_sha256 sha256);
 use Exporter qw(import);
 use IO::Socket::INET;
 use MIME::Base64 qw(decode_base64 encode_base64);
+use PgHaTimeouts qw(scaled);
 
 our @EXPORT_OK = qw(message own_address startup_packet router_greeting simple parse run_prepared extended sync);
 
-my $timeout = 60;
 $SIG{PIPE} = 'IGNORE';    ## no critic (RequireLocalizedPunctuationVars)
 
 # ---- messages ----
@@ -63,7 +63,7 @@ sub dial {
     $host //= '127.0.0.1';
     my $socket = IO::Socket::INET->new(PeerAddr => "$host:$port", LocalAddr => $from)
         or die "could not connect to $host:$port: $!\n";
-    return bless { socket => $socket, port => $port, input => '' }, $class;
+    return bless { socket => $socket, port => $port, input => '', timeout => scaled(60) }, $class;
 }
 
 # Takes host, the address `from`, password and startup parameters. login() has the answer, which is "ready I" after a
@@ -76,6 +76,7 @@ sub new {
     return $self;
 }
 sub login { return $_[0]{login}; }
+sub without_timeout { delete $_[0]{timeout}; return $_[0]; }
 
 sub put {
     my ($self, @messages) = @_;
@@ -97,7 +98,7 @@ sub next_message {
     my ($self) = @_;
     my $input = \$self->{input};
     while (length $$input < 5 || length $$input <= unpack 'N', substr $$input, 1, 4) {
-        return 'timeout' unless $self->is_readable($timeout);
+        return 'timeout' unless $self->is_readable($self->{timeout});
         return 'closed' unless sysread $self->{socket}, my $bytes, 1 << 18;
         $$input .= $bytes;
     }
