@@ -126,7 +126,8 @@ END
 my @scenes = grep {m{^upgrade/}} @every_file;
 my @in_turn = grep { !m{/(?:routed|histories)[.]pl} } @scenes;
 my @locales = PgHaCluster::read_file('t/upgrade/regression.pl') =~ /^    (\w+) => \[qw[(]/mg;
-my @releases = map {m{([\d.]+)$}} grep {-d} glob 'test/releases/*';
+my ($own_version) = lines_of('scripts/check-version');
+my @releases = grep { $_ ne $own_version } map {m{([\d.]+)$}} grep {-d} glob 'test/releases/*';
 
 # Returns all combinations of a word of each list.
 sub combinations { my (@lists) = @_; return sorted(glob join '+', map { '{' . join(',', @$_) . '}' } @lists); }

@@ -2,7 +2,7 @@
 #
 # Everything in the public interface of the last release still exists, unless the table "Changed behavior" of
 # CHANGELOG.md names the old behavior, the new one, the gain and the upgrade step.  CONTRIBUTING.md has the forms of
-# such a row.
+# such a row.  The interface of this tree's own release exists without exception.
 #
 # test/releases/1.6/interface.txt has one fact per line.  To record such a list, run this file against the release's
 # programs with PG_HA_RECORD set to the output file.
@@ -21,6 +21,7 @@ use PgHaWire qw(message);
 use Test::More;
 
 my @released = split /\n/, PgHaCluster::from_tree('test/releases/1.6/interface.txt');
+my @own = split /\n/, PgHaCluster::from_tree('test/releases/2.0/interface.txt');
 my $changelog = PgHaCluster::read_file("$FindBin::Bin/../../CHANGELOG.md");
 
 my $cluster = PgHaCluster->new(http => 1);
@@ -235,11 +236,13 @@ if ($ENV{PG_HA_RECORD}) {
     exit 0;
 }
 
-collect() while time < $deadline && unexplained($changelog, @released);
+collect() while time < $deadline && (unexplained($changelog, @released) || grep { !$present{$_} } @own);
 
 cmp_ok(scalar @released, '>', 100, 'the interface of 1.6 is recorded');
 is(join("\n", unexplained($changelog, @released)), '', 'all of it is there, except documented changes');
 is_deeply([ grep { !is_complete($_) } changed_behavior($changelog) ], [], 'each change has all four cells');
+cmp_ok(scalar @own, '>', 100, 'the interface of 2.0 is recorded');
+is(join("\n", grep { !$present{$_} } @own), '', 'all of it is there');
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
 my @scripts = grep { /^script / } @released;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A server reads the secret and the events that releases 1.1 to 1.3 and 1.6 wrote, and the files that 1.3 added.
+# A server reads the secret and the events that releases 1.1 to 1.3, 1.6 and 2.0 wrote, and the files that 1.3 added.
 # last_release_test.cpp covers the other files.
 use strict;
 use warnings;
@@ -13,7 +13,7 @@ use PgHaWire;
 use Test::More;
 
 my %of_release;
-for my $release (qw(1.1 1.2 1.3 1.6/server)) {
+for my $release (qw(1.1 1.2 1.3 1.6/server 2.0/server)) {
     $of_release{$release}{$_} = PgHaCluster::from_tree("test/releases/$release/$_") for qw(secret events);
 }
 for my $release (sort keys %of_release) {

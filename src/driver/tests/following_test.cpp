@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The rules of a following site: which follower streams from the source, and how two servers' WAL relates.
-#include "driver/following.hpp"
+// The rules of a following site: which follower streams from the source, how two servers' WAL relates, and what a
+// follower has stored.
+#include "driver/following_text.hpp"
 
 #include <gtest/gtest.h>
 
@@ -41,6 +42,18 @@ WalExtent lineage_of(std::initializer_list<std::pair<std::uint32_t, std::uint64_
         lineage.history.push_back({Timeline{timeline}, Lsn{end}});
     lineage.end = std::exchange(lineage.history.back().end, Lsn::none);
     return lineage;
+}
+
+TEST(FollowingSite, ReadsTheFilesOf2_0Completely) {
+    const std::string directory = PG_HA_SOURCE_DIR "/test/releases/2.0/follower";
+    const Source source = read_source(directory + source_file).value_or(Source{});
+    EXPECT_EQ(source.hosts, (std::vector<Endpoint>{{"db1", 5432}}));
+    EXPECT_EQ(record_text(source), os::read_whole_file(directory + source_file));
+
+    std::string lines;
+    for (const Follower &follower : stored_followers(directory))
+        lines += record_text(follower) + "\n";
+    EXPECT_EQ(lines, os::read_whole_file(directory + followers_file));
 }
 
 TEST(FollowingSite, RelatesTwoHistories) {

@@ -28,6 +28,7 @@ const std::string release_1_1 = PG_HA_SOURCE_DIR "/test/releases/1.1";
 const std::string release_1_2 = PG_HA_SOURCE_DIR "/test/releases/1.2";
 const std::string release_1_3 = PG_HA_SOURCE_DIR "/test/releases/1.3";
 const std::string release_1_6 = PG_HA_SOURCE_DIR "/test/releases/1.6";
+const std::string release_2_0 = PG_HA_SOURCE_DIR "/test/releases/2.0";
 
 std::string content_of(const std::string &path) {
     std::ifstream in(path, std::ios::binary);
@@ -206,8 +207,8 @@ TEST_F(LastRelease, TheJournalOf1_1IsRead) {
 }
 
 // As for 1.1, the files are those of a real server that was rewound after a failover.
-TEST_F(LastRelease, StateEchoAndJournalOf1_2And1_3And1_6AreReadCompletely) {
-    for (const std::string &release : {release_1_2, release_1_3, release_1_6 + "/server"}) {
+TEST_F(LastRelease, StateEchoAndJournalOfLaterReleasesAreReadCompletely) {
+    for (const std::string &release : {release_1_2, release_1_3, release_1_6 + "/server", release_2_0 + "/server"}) {
         SCOPED_TRACE(release);
         const StateView view = read_state(release, release + "/pg_ha.echo");
         ASSERT_EQ(StateCondition::valid, view.condition);

@@ -44,6 +44,15 @@ TEST(Watermark, TheWatermarkOf1_6IsRead) {
     EXPECT_EQ(2U, block.reported_timeline);
 }
 
+TEST(Watermark, TheWatermarkOf2_0IsRead) {
+    const std::string theirs = os::read_whole_file(PG_HA_SOURCE_DIR "/test/releases/2.0/server/pg_ha.watermark");
+    WatermarkBlock block;
+    ASSERT_EQ(WatermarkCondition::intact, parse_watermark(theirs, block));
+    EXPECT_EQ(0xd5a360U, block.acknowledged_lsn);
+    EXPECT_EQ(0xd61e18U, block.reported_lsn);
+    EXPECT_EQ(2U, block.reported_timeline);
+}
+
 // A damaged watermark counts as none, and a later format stops the server.
 TEST(Watermark, ALaterWatermarkIsToldFromADamagedOne) {
     const std::string theirs = watermark_of_1_2();
