@@ -92,7 +92,16 @@ $cluster->kill_everything($old);
 $new = $cluster->wait_primary(others($old));
 my ($other) = grep { $_ ne $new } others($old);
 $cluster->poll($new, 'SELECT count(*) >= 0 FROM filler', 't', "$other has confirmed the new timeline");
-$cluster->sql($new, $_) for 'CHECKPOINT', 'INSERT INTO filler SELECT -n, NULL FROM generate_series(1, 100) n',
+$cluster->sql($new, 'CHECKPOINT');
+# pg_ha requests a checkpoint soon after a promotion.  Recovery must not begin in the last segment.
+my $checkpointer = $cluster->process($new, 'checkpointer');
+$cluster->until_true(60, "the checkpointer of $new is stopped while it is idle", sub {
+    kill 'STOP', $checkpointer;
+    return 1 if $cluster->sql($new, "SELECT wait_event FROM pg_stat_activity WHERE pid = $checkpointer") eq 'CheckpointerMain';
+    kill 'CONT', $checkpointer;
+    return 0;
+});
+$cluster->sql($new, $_) for 'INSERT INTO filler SELECT -n, NULL FROM generate_series(1, 100) n',
     'SELECT pg_switch_wal()', 'INSERT INTO filler SELECT -n, NULL FROM generate_series(101, 200) n';
 my $segment = $cluster->sql($new, 'SELECT pg_walfile_name(pg_current_wal_lsn())');
 $cluster->power_off;
