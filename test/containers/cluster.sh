@@ -70,6 +70,9 @@ start_node() {
     ip route add "10.244.$1.0/24" via "10.200.$1.2"
     say 'link set lo up' 'link set eth0 up' "addr add 10.200.$1.2/24 dev eth0" "route add default via 10.200.$1.1" |
         ip -n "$name" -batch -
+    # Only this namespace translates a Service's address, so the answer to a pod of the same node must pass it too.
+    say "route add default via 10.200.$1.1 table 1" 'rule add priority 1 iif eth0 table main' \
+        'rule add priority 2 iif lo table main' 'rule add priority 3 table 1' | ip -n "$name" -batch -
     daemon "$name" run_node "$1"
     # shellcheck disable=SC2034  # for a step that ends a node
     node_process[$name]=$!
