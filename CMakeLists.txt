@@ -1,6 +1,9 @@
 # Builds everything that needs no PostgreSQL server headers: core, driver, net, simulator, unit tests.
 # The server module is built by the Makefile (PGXS) and links the very same archives.
 # One folder is one target; its sources are the folder's *.cpp, so no list can drift.
+if(CMAKE_VERSION VERSION_LESS 4.4)
+  message(FATAL_ERROR "pg_ha needs CMake 4.4, and this is ${CMAKE_VERSION}. scripts/toolchain installs it.")
+endif()
 cmake_minimum_required(VERSION 4.4)
 project(pg_ha LANGUAGES CXX)
 

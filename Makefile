@@ -42,6 +42,9 @@ SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite $(libpq) -lssl -lcrypto -l:libstdc++.a
 PG_CONFIG  ?= pg_config
 PGXS       := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
+# The compilers of the archives.  PGXS names those that built PostgreSQL, which may be older, or missing.
+CC  = gcc
+CXX = g++
 # Options of the compiler that built PostgreSQL, which an older one does not know.
 override CXXFLAGS := $(filter-out -fexcess-precision=standard,$(CXXFLAGS))
 override CFLAGS := $(filter-out -Wmissing-variable-declarations,$(CFLAGS))

@@ -450,7 +450,7 @@ take_backup_servers() {
     export PG_HA_WEED=$prefix/bin/weed PG_HA_SSHD=$prefix/bin/sshd
 }
 
-# make_module [TARGET]...: the server module.  A PostgreSQL that was built elsewhere may name a compiler that is not here.
+# make_module [TARGET]...: the server module.  Earlier releases take PostgreSQL's compiler, which may not be here.
 # Objects made for another major version go first.
 make_module() {
     local variable compiler compilers=()
