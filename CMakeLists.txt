@@ -47,6 +47,8 @@ option(CMAKE_UNITY_BUILD "Compile several files as one; scripts/compile-commands
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "Files in one unit; 0 means a whole folder")
 set(CMAKE_UNITY_BUILD_RELOCATABLE ON) # or __FILE__ would name the clone, and ccache would miss
 
+# CMake would also search its own directory, and conda-forge's has libraries that do not fit this system.
+set(CMAKE_SYSTEM_PREFIX_PATH /usr/local /usr /)
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
 option(Protobuf_USE_STATIC_LIBS "Link protobuf statically, so that a witness host needs only libc and OpenSSL" ON)

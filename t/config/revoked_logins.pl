@@ -147,11 +147,20 @@ $cluster->sql($_, 'SELECT pg_wal_replay_resume()') for grep { $_ ne $primary } @
 $cluster->wait_whole;
 @standbys = grep { $_ ne $primary } $cluster->names;
 admits_app(@standbys);
-my @held = map { PgHaWire->new(port_of($_), user => "renewed$round") } @standbys;
+my %held = map { $_ => PgHaWire->new(port_of($_), user => "renewed$round") } @standbys;
 $old = $primary;
 $cluster->kill_everything($old);
 $primary = $cluster->wait_primary(@standbys);
-is($_->request(message('p', "new\0")), 'ready I', 'a login from before the promotion succeeds') for @held;
+for my $name (@standbys) {
+    my $outcome = $held{$name}->request(message('p', "new\0"));
+    # From PostgreSQL 19 on, a promotion cannot end while a login waits (failover/promotion_not_delayed.pl).
+    if ($name eq $primary && PgHaCluster::major() >= 19) {
+        like($cluster->log_text($name), qr/terminating process \d+: it waits for its client/, 'the promotion ends it');
+        is($outcome, 'closed', 'a login without a password does not hold up the promotion');
+    } else {
+        is($outcome, 'ready I', 'a login from before the promotion succeeds');
+    }
+}
 
 # -- a forced failover to a member that has missed a change opens with that member's version
 ($away) = grep { $_ ne $primary } @standbys;

@@ -2,6 +2,7 @@
 //
 // Whatever restore_command does: a segment comes whole or not at all, and nobody waits for it for ever.
 #include "rejoin/archive.hpp"
+#include "os/process.hpp"
 #include "os/tests/support.hpp"
 
 #include <unistd.h>
@@ -70,13 +71,12 @@ TEST_F(RestoreTest, AFailureIsSaidAndLeavesNothing) {
 
 TEST_F(RestoreTest, OneThatHangsIsEndedWithAllThatItStarted) {
     const std::string began = root_ + "/began";
-    const std::string program = "(while :; do echo x >> " + began + "; sleep 0.01; done) & wait";
+    const std::string program = "exec 9>" + began + "; flock 9; (while :; do echo x >&9; sleep 0.01; done) & wait";
     for (const std::string &command : {program, "exec >/dev/null 2>&1; " + program}) {
         EXPECT_NE(std::string::npos, restore(command, 1s).find("did not end within 1 s"));
-        const std::string written = os::slurp(began);
-        EXPECT_FALSE(written.empty());
-        ::usleep(100000);
-        EXPECT_EQ(written.size(), os::slurp(began).size()) << "nobody writes any more";
+        EXPECT_FALSE(os::slurp(began).empty());
+        // A killed process may still finish its write. The lock is free when the last one has exited.
+        ASSERT_EQ(0, os::run({"/bin/sh", "-c", "flock -w 20 " + began + " true"}, os::Echo::on).status);
     }
 }
 
