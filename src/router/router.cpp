@@ -265,7 +265,8 @@ private:
     }
 
     // A backend runs on after its connection is closed, and could commit when its client's lock is free again.
-    // Returns true while such a request is being cancelled.
+    // Returns true while such a request is being cancelled. A function can catch that error, so its backend is
+    // terminated after a second. Doing so at once would free that session's own locks too early.
     bool stop_work_under_locks() {
         std::multiset<std::string> holders;
         std::vector<Relay *> working;
@@ -273,6 +274,7 @@ private:
             Relay *relay = client.relay();
             if (relay == nullptr || relay->core().has_ended() || relay->core().options().read_only)
                 return;
+            relay->ignore_client(); // a terminated backend frees its locks
             if (relay->core().has_lock())
                 holders.insert(relay->core().identity().client_key());
             if (relay->core().has_request())
@@ -286,7 +288,7 @@ private:
         if (const auto now = std::chrono::steady_clock::now(); now >= next_cancel_) {
             next_cancel_ = now + std::chrono::milliseconds(500);
             for (Relay *relay : working)
-                relay->cancel_for_server();
+                relay->cancel_for_server(now >= stop_at_ + std::chrono::seconds(1));
         }
         return !working.empty();
     }

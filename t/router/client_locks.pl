@@ -33,9 +33,9 @@ sub rows { return direct()->value("SELECT count(*) FROM t WHERE v = '$_[0]'"); }
 
 # The statement runs for long only on the present primary.
 sub start_work {
-    my ($session, $name) = @_;
+    my ($session, $name, $sleep) = (@_, 'pg_sleep');
     $session->must("SET application_name = '$name'")->put(simple("INSERT INTO t SELECT '$name' FROM"
-        . " pg_sleep(CASE current_setting('pg_ha.node_name') WHEN '$primary' THEN 600 ELSE 0 END)"));
+        . " $sleep(CASE current_setting('pg_ha.node_name') WHEN '$primary' THEN 600 ELSE 0 END)"));
     $cluster->poll($primary, "SELECT wait_event FROM pg_stat_activity WHERE application_name = '$name'", 'PgSleep',
         "$name works");
     return $session;
@@ -163,15 +163,36 @@ wait_for_standbys();
 }
 
 # -- a router's shutdown runs out of time
-for my $mode (qw(session transaction)) {
+wait_for_standbys();
+direct(<<'END');
+CREATE FUNCTION sleep_through_cancels(seconds int) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    LOOP
+        BEGIN
+            PERFORM pg_sleep(seconds);
+            RETURN;
+        EXCEPTION WHEN query_canceled THEN
+            RAISE LOG 'has caught a cancel';
+        END;
+    END LOOP;
+END $$
+END
+for my $case ([ session => 0 ], [ transaction => 0 ], [ session => 1 ], [ transaction => 1 ]) {
+    my ($mode, $catches_cancel) = @$case;
     my $stopping = PgHaRouter->new($cluster, options => [ qw(--shutdown-timeout 1 --pool-mode), $mode ]);
     my ($holder, $worker) = (session($stopping, 'sqitch', 'SELECT pg_advisory_lock(8)'), session($stopping, 'sqitch'));
     $worker->must('SELECT pg_advisory_lock(7)') if $mode eq 'transaction';    # as for one job
-    start_work($worker, 'stopped');
+    start_work($worker, "stopped $mode $catches_cancel", $catches_cancel ? 'sleep_through_cancels' : 'pg_sleep');
+    my $late = session($stopping, 'sqitch', 'BEGIN', q{INSERT INTO t VALUES ('late')});
+    my $logged = $cluster->log_size($primary);
     kill 'TERM', $stopping->pid;
+    if ($catches_cancel) {
+        $cluster->wait_log($primary, qr/LOG: +has caught a cancel/, 'the time is up', $logged);
+        ends_without_work($late->put(simple('COMMIT')), 'late', 'no further request begins');
+    }
     my $next = direct('SELECT pg_advisory_lock(8)');
     safety(is($next->value(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}), 0,
-        "in $mode mode, the work has stopped before the lock is free"));
+        "in $mode mode, work has stopped before the lock is free" . ($catches_cancel ? ', despite a handler' : '')));
     $next->must('SELECT pg_advisory_unlock(8)');
 }
 

@@ -23,6 +23,8 @@ std::size_t backlog_of(const Link *link) {
 // ---- the client's events ----
 
 void Relay::from_client(std::string_view bytes) {
+    if (ignores_client_)
+        return;
     catch_up();
     last_request_at_ = pooling_.now();
     waits_.note_client_data();
@@ -52,13 +54,13 @@ ServerPointer Relay::cancel() {
     return place ? borrower_.server(*place) : nullptr;
 }
 
-void Relay::cancel_for_server() {
+void Relay::cancel_for_server(bool terminates) {
     const std::optional<Place> place = session_->cancel();
     const ServerPointer server = place ? borrower_.server(*place) : nullptr;
     if (const std::optional<Address> address = server ? cluster_.address_of(server) : std::nullopt)
-        cancellation_ =
-            std::make_unique<Cancellation>(cluster_.dial_settings(), *address, server->address.host,
-                                           core_.identity().cancel_key(), core_.options().cancel_tail, [] {});
+        cancellation_ = std::make_unique<Cancellation>(
+            cluster_.dial_settings(), *address, server->address.host, core_.identity().cancel_key(),
+            core_.options().cancel_tail, [] {}, terminates ? core_.backend(*place).id() : routing::ConnectionId());
 }
 
 // ---- changes of the topology ----

@@ -44,7 +44,10 @@ public:
 
     // Returns the server to which the cancel request must go, or null.
     ServerPointer cancel();
-    void cancel_for_server(); // sends that request itself
+    void cancel_for_server(bool terminates = false); // sends that request itself
+
+    // For a session that is about to end: its client's further input is discarded.
+    void ignore_client() { ignores_client_ = true; }
 
     // See Session.
     void end_between_transactions(const Error &error) {
@@ -101,6 +104,7 @@ private:
     Waits waits_{pooling_, *session_, borrower_, *this};
     std::unique_ptr<Cancellation> cancellation_;
     bool reported_login_ = false;
+    bool ignores_client_ = false;
     bool is_behind_topology_ = false;
     Instant last_request_at_;
 

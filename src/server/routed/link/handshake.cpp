@@ -89,12 +89,13 @@ void hide_tls_of_router() {
     tls_is_hidden = true;
 }
 
-void cancel_session(uint64 key) {
+// Only the session's router knows the ID of its connection.
+void cancel_session(uint64 key, const routing::ConnectionId &to_terminate) {
     for (SessionSlot &slot : session_slots()) {
         const auto pid = static_cast<pid_t>(routed_pid_of(slot));
         if (pid == 0 || slot.cancel_key != key || !has_cancel_tail_of(slot) || !begin_signal_to_client(&slot, key))
             continue;
-        kill(pid, SIGINT);
+        kill(pid, to_terminate != routing::ConnectionId() && slot.connection == to_terminate ? SIGTERM : SIGINT);
         end_signal_to_client(&slot);
     }
 }
@@ -132,7 +133,7 @@ bool accept_router(std::string_view negotiation) {
     const std::string_view proof = routed.proven ? verify_proof(hello) : std::string_view();
     take_client_facts();
     if (request.purpose == routing::Purpose::cancel) {
-        cancel_session(request.cancel_key);
+        cancel_session(request.cancel_key, request.connection);
         proc_exit(0);
     }
     // Routers retry these refusals many times a second.
