@@ -17,11 +17,12 @@ inline constexpr std::size_t transfers_max = 16;
 inline constexpr int upload_niceness = 10;
 
 // When a primary loses power during an upload, its process on the repository host keeps the lock until this timeout,
-// and the successor can archive nothing. pgBackRest's default is 30 minutes, and must be above db-timeout.
+// and the successor can archive nothing. pgBackRest's default is 30 minutes. Before 2.58, it lowers the default of
+// db-timeout to fit, and refuses a larger value. Later versions refuse that option in an upload's command line.
 inline std::vector<std::string> upload_timeouts(std::string_view config) {
-    if (!config.contains("\nrepo1-host=") || config.contains("\nprotocol-timeout="))
+    if (!config.contains("\nrepo1-host=") || config.contains("\nprotocol-timeout=") || config.contains("\ndb-timeout="))
         return {};
-    return {"--db-timeout=15", "--protocol-timeout=20"};
+    return {"--protocol-timeout=20"};
 }
 
 // For each transfer that may run at once, its further options. `config` is the text of the repository's file.
