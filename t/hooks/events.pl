@@ -158,4 +158,20 @@ $cluster->until_true(30, 'it is written down', sub { file_of($new) =~ /"code":"c
 $cluster->stop($new);
 $cluster->start($new);
 $cluster->poll($new, $refused, qr{^[1-9]}, '... and knows it after a restart');
+
+# -- a former follower restarts before it has loaded its new primary's settings, so its command may be the source's
+$cluster->stop($_) for 'london', $new;
+my ($calls, $followers) = (scalar told($other), $cluster->state_directory($other) . '/source.followers');
+$cluster->start($other);
+$cluster->until_true(60, 'control: a member runs its command without a primary', sub { told($other) > $calls });
+$cluster->stop($other);
+PgHaCluster::write_file($followers, '');
+$calls = told($other);
+$cluster->start($other);
+sleep 3;
+is(scalar told($other), $calls, 'a former follower does not');
+$cluster->launch($_) for 'london', $new;
+$cluster->wait_whole;
+all_told($other);
+ok(!-e $followers, 'and is an ordinary member from then on');
 done_testing;

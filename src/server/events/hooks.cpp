@@ -13,6 +13,7 @@
 
 #include "driver/following.hpp"
 #include "os/descriptor.hpp"
+#include "os/files.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
 #include "shared/guc.hpp"
@@ -242,16 +243,18 @@ long next_look_ms(const Receiver &to) {
 }
 
 // A follower that joins its promoted site has the source's settings until it loads the version of its new primary.
+// Its list of followers marks that time across restarts. An unfinished "pg_hactl promote" still needs that list.
 bool may_have_settings_of_source() {
     static bool has_own = false;
     static Snapshot cluster;
-    if (has_own || is_follower())
+    if (is_follower() || !has_state_entry(followers_file))
         return false;
-    has_own = !has_state_entry(followers_file);
     const double loaded = strtod(GetConfigOption("pg_ha.config_version", true, false), nullptr);
     if (!has_own && read_snapshot(&cluster))
         for (const MemberRow &member : std::span(cluster.members, cluster.member_count))
             has_own = has_own || (member.is_primary && (member.self || member.resources[Resource::config_version] <= loaded));
+    if (has_own && !has_state_entry(former_source_file))
+        os::remove_tree(state_directory() + std::string(followers_file));
     return !has_own;
 }
 
@@ -260,9 +263,10 @@ void tell(Receiver &to) {
         begin(to);
     collect(to);
     take_new(to);
+    const bool is_held = has_duties_of_source() || may_have_settings_of_source();
     if ((*to.value)[0] == '\0')
         return forget(to);
-    if (!has_duties_of_source() && !may_have_settings_of_source())
+    if (!is_held)
         start_next(to);
     save(to);
 }

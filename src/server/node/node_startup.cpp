@@ -198,8 +198,6 @@ void NodeWorker::start_membership() {
         throw std::runtime_error(std::string("could not write the state file in \"") + state_directory() +
                                  "\", or " + echo_file_name + " in the data directory");
     note_machine();
-    if (!state.configuration.members.empty())
-        os::remove_tree(state_directory() + std::string(followers_file));
     m.control.close_gate();
     runtime_.open(make_net_options(m.credentials, m.settings, state.self));
     m.opened_as = state.self;
